@@ -1,8 +1,6 @@
 #include "vip/connections.h"
 
 #include <errno.h>
-#include <linux/inet_diag.h>
-#include <linux/sock_diag.h>
 #include <netinet/tcp.h>
 #include <string.h>
 
@@ -18,14 +16,6 @@ struct walk {
     int error; /* Of a connection that is still there. */
 };
 
-static struct inet_diag_req_v2 select_open(const struct vip_config *config)
-{
-    return (struct inet_diag_req_v2){.sdiag_family = (uint8_t)config->address.family,
-                                     .sdiag_protocol = IPPROTO_TCP,
-                                     .idiag_states =
-                                         1U << TCP_SYN_RECV | 1U << TCP_ESTABLISHED | 1U << TCP_CLOSE_WAIT};
-}
-
 static void visit_socket(struct nlmsghdr *item, void *data)
 {
     struct walk *walk = data;
@@ -38,10 +28,7 @@ static void visit_socket(struct nlmsghdr *item, void *data)
         walk->has[port] |= ntohs(entry->id.idiag_sport) == walk->config->ports[port];
     }
     if (walk->aborts && (walk->only_port == 0 || ntohs(entry->id.idiag_sport) == walk->only_port)) {
-        struct inet_diag_req_v2 body = select_open(walk->config);
-        body.id = entry->id;
-        const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
-        const int error = netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL);
+        const int error = netlink_destroy_socket(address->family, entry->id);
         walk->n_aborted += error == 0;
         walk->error = error == 0 || error == ENOENT || error == ESTALE ? walk->error : error;
     }
@@ -49,9 +36,8 @@ static void visit_socket(struct nlmsghdr *item, void *data)
 
 static bool visit_all(struct walk *walk)
 {
-    const struct inet_diag_req_v2 body = select_open(walk->config);
-    const struct netlink_request request = netlink_begin(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &body, sizeof body);
-    return netlink_ask(NETLINK_SOCK_DIAG, &request, visit_socket, walk) == 0;
+    const uint32_t open = 1U << TCP_SYN_RECV | 1U << TCP_ESTABLISHED | 1U << TCP_CLOSE_WAIT;
+    return netlink_visit_sockets(walk->config->address.family, open, visit_socket, walk) == 0;
 }
 
 void connections_find(const struct vip_config *config, bool ret_has[VIP_PORTS_NR])

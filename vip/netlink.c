@@ -2,6 +2,8 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <linux/sock_diag.h>
+#include <netinet/in.h>
 #include <stdalign.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -65,4 +67,21 @@ int netlink_ask(int protocol, const struct netlink_request *request,
     }
     (void)close(fd);
     return error;
+}
+
+int netlink_visit_sockets(int family, uint32_t states, void (*visit)(struct nlmsghdr *item, void *data),
+                          void *data)
+{
+    const struct inet_diag_req_v2 body = {
+        .sdiag_family = (uint8_t)family, .sdiag_protocol = IPPROTO_TCP, .idiag_states = states};
+    const struct netlink_request request = netlink_begin(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &body, sizeof body);
+    return netlink_ask(NETLINK_SOCK_DIAG, &request, visit, data);
+}
+
+int netlink_destroy_socket(int family, struct inet_diag_sockid id)
+{
+    const struct inet_diag_req_v2 body = {
+        .sdiag_family = (uint8_t)family, .sdiag_protocol = IPPROTO_TCP, .id = id};
+    const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
+    return netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL);
 }

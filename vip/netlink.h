@@ -2,6 +2,7 @@
 #ifndef VIP_NETLINK_H
 #define VIP_NETLINK_H
 
+#include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -17,5 +18,11 @@ void netlink_add(struct netlink_request *request, uint16_t attribute, const void
 /* Calls @visit, which may be NULL, for each item of a dump. Returns 0 or an errno. */
 int netlink_ask(int protocol, const struct netlink_request *request,
                 void (*visit)(struct nlmsghdr *item, void *data), void *data);
+
+/* The same for the TCP sockets in @states, a bit for each. An item is a struct inet_diag_msg. */
+int netlink_visit_sockets(int family, uint32_t states, void (*visit)(struct nlmsghdr *item, void *data),
+                          void *data);
+/* Resets a connection. ENOENT and ESTALE mean that it is gone already. */
+int netlink_destroy_socket(int family, struct inet_diag_sockid id);
 
 #endif

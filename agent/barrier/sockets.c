@@ -2,8 +2,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <linux/inet_diag.h>
-#include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -34,16 +32,8 @@ static bool has_socket(pid_t pid, uint32_t inode)
 
 static int visit_sockets(unsigned state, void (*visit)(struct nlmsghdr *item, void *data), void *data)
 {
-    static const uint8_t families[] = {AF_INET, AF_INET6};
-    int error = 0;
-    for (size_t i = 0; error == 0 && i < sizeof families; i++) {
-        const struct inet_diag_req_v2 body = {
-            .sdiag_family = families[i], .sdiag_protocol = IPPROTO_TCP, .idiag_states = 1U << state};
-        const struct netlink_request request =
-            netlink_begin(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &body, sizeof body);
-        error = netlink_ask(NETLINK_SOCK_DIAG, &request, visit, data);
-    }
-    return error;
+    int error = netlink_visit_sockets(AF_INET, 1U << state, visit, data);
+    return error != 0 ? error : netlink_visit_sockets(AF_INET6, 1U << state, visit, data);
 }
 
 /* --- Listeners */
@@ -119,10 +109,7 @@ static void reset_if_client(struct nlmsghdr *item, void *data)
     for (size_t i = 0; i < sweep->children.n; i++) {
         if (sweep->ports[i] == ntohs(entry->id.idiag_dport) && !is_from_loopback(entry) &&
             has_socket(sweep->children.pids[i], entry->idiag_inode)) {
-            const struct inet_diag_req_v2 body = {
-                .sdiag_family = entry->idiag_family, .sdiag_protocol = IPPROTO_TCP, .id = entry->id};
-            const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
-            int error = netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL);
+            int error = netlink_destroy_socket(entry->idiag_family, entry->id);
             bool is_gone = error == 0 || error == ENOENT || error == ESTALE;
             sweep->error = is_gone ? sweep->error : error;
         }

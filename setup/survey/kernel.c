@@ -2,11 +2,9 @@
 
 #include <netinet/in.h> /* Before the kernel's headers, which would repeat it. */
 
-#include <linux/inet_diag.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
-#include <linux/sock_diag.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -25,13 +23,10 @@ bool kernel_resets_connections(void)
     if (fd < 0 || getsockname(fd, (struct sockaddr *)&name, &length) != 0) {
         return close_keeping_errno(fd, true); /* There is no telling. */
     }
-    const struct inet_diag_req_v2 body = {.sdiag_family = AF_INET,
-                                          .sdiag_protocol = IPPROTO_TCP,
-                                          .id = {.idiag_sport = name.sin_port,
-                                                 .idiag_src = {name.sin_addr.s_addr},
-                                                 .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}}};
-    const struct netlink_request request = netlink_begin(SOCK_DESTROY, NLM_F_ACK, &body, sizeof body);
-    return close_keeping_errno(fd, netlink_ask(NETLINK_SOCK_DIAG, &request, NULL, NULL) == 0);
+    const struct inet_diag_sockid id = {.idiag_sport = name.sin_port,
+                                        .idiag_src = {name.sin_addr.s_addr},
+                                        .idiag_cookie = {INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE}};
+    return close_keeping_errno(fd, netlink_destroy_socket(AF_INET, id) == 0);
 }
 
 /* A table of the barrier's kind, in a transaction that has no end, and that the kernel therefore takes back. */
