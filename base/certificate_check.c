@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/certificates.h"
 #include "base/tls.h"
 
 enum { EXPIRY_WARNING_S = 30 * 86400, DATE_SIZE = 32 };
@@ -209,8 +210,7 @@ static void warn_of_limits(const struct certificate_use *use, X509 *certificate,
                         format_date(X509_get0_notAfter(certificate), date));
         warn(note.message);
     }
-    if (use->api_host != NULL && X509_check_ip_asc(certificate, use->api_host, 0) != 1 &&
-        X509_check_host(certificate, use->api_host, 0, 0, NULL) != 1) {
+    if (use->api_host != NULL && !certificates_have_address(certificate, use->api_host)) {
         (void)error_set(&note, ERR_INVALID,
                         "%s: subjectAltName lacks %s, so pgregent cannot connect to that address; reissue it",
                         use->certificate, use->api_host);

@@ -14,6 +14,7 @@
 
 #include "base/address.h"
 #include "base/resolve.h"
+#include "base/text.h"
 
 #define DAY          86400L
 #define CA_DAYS      7300L
@@ -188,6 +189,12 @@ bool certificates_add_address(X509 *certificate, const char *address)
     return is_added;
 }
 
+bool certificates_have_address(X509 *certificate, const char *address)
+{
+    return X509_check_ip_asc(certificate, address, 0) == 1 ||
+           X509_check_host(certificate, address, 0, 0, NULL) == 1;
+}
+
 bool certificates_outlast(const X509 *ca)
 {
     time_t end = time(NULL) + DAYS * DAY;
@@ -216,46 +223,43 @@ static const char *find_difference(X509 *certificate, const struct pair *ca, con
     if (X509_cmp_current_time(X509_get0_notAfter(certificate)) != 1) {
         return "has expired";
     }
-    return address == NULL || X509_check_ip_asc(certificate, address, 0) == 1 ||
-                   X509_check_host(certificate, address, 0, 0, NULL) == 1
-               ? NULL
-               : "is for another address";
+    return address == NULL || certificates_have_address(certificate, address) ? NULL
+                                                                              : "is for another address";
 }
 
-static int issue(const char *directory, const struct pair *ca, const char *name, const char *address,
-                 enum tls_role role, struct error *err)
+struct order {
+    const char *file, *name, *unit, *alternative_names;
+    const char *address; /* What a certificate that exists has to name, or NULL. */
+    enum tls_role role;
+};
+
+static int issue(const char *directory, struct order order, struct error *err)
 {
-    struct pair pair = {0};
+    struct pair ca = {0}, pair = {0};
     struct tls_identity issuer;
-    char names[512];
-    if (pair_read(directory, name, &pair)) {
-        const char *difference = find_difference(pair.certificate, ca, address, role);
+    int rv;
+    if (!pair_read(directory, "ca", &ca)) {
+        rv = failed(err, "reading ca.crt and ca.key");
+    } else if (pair_read(directory, order.file, &pair)) {
+        const char *difference = find_difference(pair.certificate, &ca, order.address, order.role);
+        rv = difference == NULL
+                 ? ERR_OK
+                 : error_set(err, ERR_REFUSED, "%s.crt %s: delete %s.crt and %s.key to have them made anew",
+                             order.file, difference, order.file, order.file);
+    } else {
         pair_release(&pair);
-        return difference == NULL
-                   ? ERR_OK
-                   : error_set(err, ERR_REFUSED, "%s.crt %s: delete %s.crt and %s.key to have them made anew",
-                               name, difference, name, name);
+        tls_identity_read(ca.certificate, &issuer);
+        rv = pair_make(&pair, &ca, order.name, issuer.group, order.unit, order.alternative_names, err);
+        rv = rv == ERR_OK ? pair_write(directory, order.file, &pair, err) : rv;
     }
     pair_release(&pair);
-    tls_identity_read(ca->certificate, &issuer);
-    (void)snprintf(names, sizeof names, address == NULL ? "DNS:%s" : "DNS:%s,%s:%s", name,
-                   address != NULL && resolve_is_address(address, NULL) ? "IP" : "DNS", address);
-    /* Before PostgreSQL 15, libpq compares an address only with the DNS names of a server's certificate. */
-    if (role == TLS_ROLE_NONE && address != NULL && resolve_is_address(address, NULL) &&
-        strchr(address, ':') == NULL) {
-        size_t used = strlen(names);
-        (void)snprintf(names + used, sizeof names - used, ",DNS:%s", address);
-    }
-    int rv = pair_make(&pair, ca, name, issuer.group, tls_role_names[role], names, err);
-    rv = rv == ERR_OK ? pair_write(directory, name, &pair, err) : rv;
-    pair_release(&pair);
-    return rv;
+    pair_release(&ca);
+    return rv == ERR_OK ? rv : error_wrap(err, "%s", directory);
 }
 
 int certificates_issue(const char *directory, const char *name, const char *address, enum tls_role role,
                        struct error *err)
 {
-    struct pair ca = {0};
     if (!is_name(name)) {
         return error_set(err, ERR_INVALID,
                          "\"%s\": expected a name of a-z, 0-9, _ and -, at most %d long, not \"ca\"", name,
@@ -264,49 +268,29 @@ int certificates_issue(const char *directory, const char *name, const char *addr
     if (address != NULL && !address_is_host(address)) {
         return error_set(err, ERR_INVALID, "%s: \"%s\" is neither a host name nor an address", name, address);
     }
-    int rv = pair_read(directory, "ca", &ca) ? issue(directory, &ca, name, address, role, err)
-                                             : failed(err, "reading ca.crt and ca.key");
-    pair_release(&ca);
-    return rv == ERR_OK ? rv : error_wrap(err, "%s", directory);
-}
-
-static int issue_agent(const char *directory, const struct pair *ca, const char *cluster, const char *node,
-                       struct error *err)
-{
-    struct pair pair = {0};
-    struct tls_identity issuer;
-    char file[2 * NAME_LENGTH + 2], name[TLS_AGENT_NAME_SIZE], names[TLS_AGENT_NAME_SIZE + 4];
-    (void)snprintf(file, sizeof file, "%s.%s", cluster, node);
-    (void)snprintf(names, sizeof names, "DNS:%s", tls_agent_name(cluster, node, name));
-    if (pair_read(directory, file, &pair)) {
-        const char *difference = find_difference(pair.certificate, ca, name, TLS_ROLE_NONE);
-        pair_release(&pair);
-        return difference == NULL ? ERR_OK
-                                  : error_set(err, ERR_REFUSED, "%s.crt %s: delete it and %s.key to renew them",
-                                              file, difference, file);
-    }
-    pair_release(&pair);
-    tls_identity_read(ca->certificate, &issuer);
-    int rv = pair_make(&pair, ca, node, issuer.group, TLS_AGENT_UNIT, names, err);
-    rv = rv == ERR_OK ? pair_write(directory, file, &pair, err) : rv;
-    pair_release(&pair);
-    return rv;
+    const bool is_ip = address != NULL && resolve_is_address(address, NULL);
+    const char *names =
+        address == NULL ? TEXT("DNS:%s", name) : TEXT("DNS:%s,%s:%s", name, is_ip ? "IP" : "DNS", address);
+    /* Before PostgreSQL 15, libpq compares an address only with the DNS names of a server's certificate. */
+    const bool repeats = role == TLS_ROLE_NONE && is_ip && strchr(address, ':') == NULL;
+    names = repeats ? TEXT("%s,DNS:%s", names, address) : names;
+    return issue(directory, (struct order){name, name, tls_role_names[role], names, address, role}, err);
 }
 
 int certificates_issue_agent(const char *directory, const char *cluster, const char *node, struct error *err)
 {
-    struct pair ca = {0};
+    char name[TLS_AGENT_NAME_SIZE];
     const char *const names[] = {cluster, node};
     for (size_t i = 0; i < 2; i++) {
         if (!is_name(names[i]) && strcmp(names[i], "ca") != 0) { /* Its file is not called ca.crt. */
-            return error_set(err, ERR_INVALID, "\"%s\": expected a name of a-z, 0-9, _ and -, at most %d long",
-                             names[i], NAME_LENGTH);
+            return error_set(err, ERR_INVALID,
+                             "\"%s\": expected a name of a-z, 0-9, _ and -, at most %d long", names[i],
+                             NAME_LENGTH);
         }
     }
-    int rv = pair_read(directory, "ca", &ca) ? issue_agent(directory, &ca, cluster, node, err)
-                                             : failed(err, "reading ca.crt and ca.key");
-    pair_release(&ca);
-    return rv == ERR_OK ? rv : error_wrap(err, "%s", directory);
+    const char *file = TEXT("%s.%s", cluster, node), *host = tls_agent_name(cluster, node, name);
+    return issue(directory,
+                 (struct order){file, node, TLS_AGENT_UNIT, TEXT("DNS:%s", host), host, TLS_ROLE_NONE}, err);
 }
 
 int certificates_issue_agents(const char *directory, const char *agents, struct error *err)

@@ -30,6 +30,8 @@ X509 *certificates_renew(const X509 *old, EVP_PKEY *key, EVP_PKEY *ca_key);
 
 /* Adds an IP address to the names of @certificate unless it is among them. It then has to be signed again. */
 bool certificates_add_address(X509 *certificate, const char *address);
+/* Whether this host name or IP address is among its names. */
+bool certificates_have_address(X509 *certificate, const char *address);
 
 /* Whether a certificate that is issued now would end after @ca. */
 bool certificates_outlast(const X509 *ca);

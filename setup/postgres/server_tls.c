@@ -1,11 +1,12 @@
 #include "setup/postgres/server_tls.h"
 
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
-#include <openssl/x509v3.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#include "base/certificates.h"
+#include "setup/credentials/pem.h"
 
 /* The paths of a certificate and its key. NULL: pgregent's. */
 struct pair {
@@ -20,21 +21,12 @@ bool has_own_certificate(struct session *session)
                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|/standalone[.]crt$|^" TLS_DIR "/)'");
 }
 
-static int refuse_passphrase(char *buffer, int size, int is_writing, void *data)
-{
-    (void)size;
-    (void)is_writing;
-    (void)data;
-    *buffer = '\0';
-    return -1;
-}
-
 /* Why PostgreSQL would not start with it; NULL: it would. Run it as the server's user. */
 static const char *find_flaw(const struct setup *setup, struct pair pair)
 {
     struct stat key;
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
-    SSL_CTX_set_default_passwd_cb(context, refuse_passphrase);
+    SSL_CTX_set_default_passwd_cb_userdata(context, (char[]){""}); /* Instead of a prompt. */
     const char *flaw = NULL;
     if (SSL_CTX_use_certificate_chain_file(context, pair.cert) != 1) {
         flaw = text_printf("%s cannot read a certificate in PEM format from %.150s", setup->postgres.name,
@@ -91,12 +83,6 @@ static int check_given(const struct setup *setup, struct pair pair, struct error
                                                           setup->postgres.name)));
 }
 
-static bool names_address(X509 *certificate, const char *address)
-{
-    return X509_check_ip_asc(certificate, address, 0) == 1 ||
-           X509_check_host(certificate, address, 0, 0, NULL) == 1;
-}
-
 /* Which names clients use is not known here, so this finds only what is plainly different. */
 static void compare_with_primary(struct setup *setup, const char *path, PGconn *primary)
 {
@@ -104,8 +90,7 @@ static void compare_with_primary(struct setup *setup, const char *path, PGconn *
     (void)file_get_as(&setup->postgres,
                       *path == '/' ? path : text_printf("%s/%s", setup->host.data_dir, path), &text, NULL);
     SSL *ssl = PQsslStruct(primary, "OpenSSL");
-    BIO *bytes = BIO_new_mem_buf(text, -1);
-    X509 *own = PEM_read_bio_X509(bytes, NULL, refuse_passphrase, NULL);
+    X509 *own = pem_read_certificate(text);
     X509 *theirs = ssl == NULL ? NULL : SSL_get0_peer_certificate(ssl);
     if (own != NULL && theirs != NULL) {
         if (X509_NAME_cmp(X509_get_issuer_name(own), X509_get_issuer_name(theirs)) != 0) {
@@ -115,7 +100,8 @@ static void compare_with_primary(struct setup *setup, const char *path, PGconn *
                                   "The certificate %s has another issuer than the primary's.", path),
                               .detail = "After a failover to this host, clients with sslmode=verify-ca "
                                         "or verify-full fail unless they trust both."));
-        } else if (names_address(theirs, setup->primary_host) && !names_address(own, setup->bundle.address)) {
+        } else if (certificates_have_address(theirs, setup->primary_host) &&
+                   !certificates_have_address(own, setup->bundle.address)) {
             plan_warn(setup, PROBLEM(.code = "server_certificate_differs",
                                      .message = text_printf("The certificate %s does not name %s.", path,
                                                             setup->bundle.address),
@@ -124,7 +110,6 @@ static void compare_with_primary(struct setup *setup, const char *path, PGconn *
         }
     }
     X509_free(own);
-    BIO_free(bytes);
     ERR_clear_error();
 }
 
