@@ -124,6 +124,11 @@ int64_t find_revoked_agent(struct cli *cli, const char *cluster, const char *nod
 /* Earlier certificates of that name, which are those of an earlier host, stay revoked. */
 int api_restore(struct cli *cli, const char *name, int64_t issued_s, struct error *err);
 
+/* --- rotate_call.c */
+
+/* When the certificate of the node's agent at @address was issued. 0: no such agent answers. */
+int64_t agent_issued_s(const struct cli *cli, const char *cluster, const char *node, const char *address);
+
 /* --- group.c: the steps that need the controllers. setup->data is the struct cli. */
 
 extern const struct step member_step, node_step, endpoints_step, routes_step;

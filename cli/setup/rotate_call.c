@@ -67,8 +67,9 @@ static int call_agent(const struct rotation *rotation, const char *name, const j
 
 struct visit {
     struct tls_stream stream;
-    const char *controller, *request; /* NULL: it ends after the handshake. */
-    bool is_opened;
+    const char *name;    /* Whose certificate is expected, or NULL. */
+    const char *request; /* NULL: it ends after the handshake. */
+    bool is_opened, has_name;
     struct tls_identity peer;
     json_t *body;
     struct error why;
@@ -81,9 +82,10 @@ static void on_opened(struct tls_stream *stream)
     struct visit *visit = stream->data;
     visit->is_opened = true;
     tls_stream_peer(stream, &visit->peer);
+    visit->has_name = visit->name != NULL && tls_stream_is_for(stream, visit->name);
     if (visit->request == NULL) {
         tls_stream_close(stream, NULL);
-    } else if (visit->peer.role != TLS_ROLE_CONTROLLER || !tls_stream_is_for(stream, visit->controller)) {
+    } else if (visit->peer.role != TLS_ROLE_CONTROLLER || !visit->has_name) {
         tls_stream_close(stream,
                          &(struct error){.code = ERR_REJECTED, .message = "it has another's certificate"});
     } else {
@@ -137,18 +139,34 @@ bool rotation_look(const struct rotation *rotation, const json_t *host, bool at_
     return visit.is_opened;
 }
 
+static int load_operator(const struct cli *cli, struct tls_context **ret_tls, struct error *err)
+{
+    static const char *const no_protocols[] = {NULL};
+    return tls_context_new(cli->ca, cli->cert, cli->key, no_protocols, ret_tls, err);
+}
+
+int64_t agent_issued_s(const struct cli *cli, const char *cluster, const char *node, const char *address)
+{
+    char name[TLS_AGENT_NAME_SIZE];
+    struct visit visit = {.name = tls_agent_name(cluster, node, name)};
+    struct tls_context *tls;
+    if (load_operator(cli, &tls, NULL) == ERR_OK) {
+        pay_visit(tls, host_and_port(address, AGENT_PORT), AGENT_PROTOCOL, &visit);
+        tls_context_free(tls);
+    }
+    return visit.peer.is_agent && visit.has_name ? visit.peer.issued_s : 0;
+}
+
 static int call_witness(const struct rotation *rotation, const char *name, const char *api, json_t *message,
                         json_t **ret_answer, struct error *err)
 {
-    static const char *const no_protocols[] = {NULL};
-    const struct cli *cli = rotation->cli;
     struct tls_context *tls;
-    int rv = tls_context_new(cli->ca, cli->cert, cli->key, no_protocols, &tls, err);
+    int rv = load_operator(rotation->cli, &tls, err);
     if (rv != ERR_OK) {
         return rv;
     }
     const char *body = keep_memory(json_dumps(message, JSON_COMPACT));
-    struct visit visit = {.controller = name,
+    struct visit visit = {.name = name,
                           .request =
                               text_printf("POST /v1/certificates HTTP/1.1\r\nHost: %s\r\n"
                                           "Content-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
