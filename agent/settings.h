@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "agent/files.h"
+#include "base/setting.h"
 #include "cluster/stamp.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
@@ -16,21 +17,8 @@
 /* In session_preload_libraries of a node that a controller has fenced. It does not exist. */
 #define FENCE_LIBRARY "pgregent_fenced"
 
-enum { SETTING_VALUE_SIZE = 2048 };
-
-struct setting_line {
-    char name[128]; /* In lower case. */
-    char value[SETTING_VALUE_SIZE];
-};
-
-/* Reads "name = 'value'" in any of PostgreSQL's spellings, up to the end of the line. False: there is none. */
-bool setting_parse(const char *line, struct setting_line *ret_setting);
-
 /* The line that setting_parse() reads. */
 void setting_write(FILE *out, const char *name, const char *value);
-
-/* Adds the items of a value such as `"$user", public`, without their quotes. */
-void setting_split_list(const char *value, struct names *items);
 
 /* The last value of @name in the file @path; "" if it has none. */
 char *settings_find(const char *path, const char *name, char ret_value[SETTING_VALUE_SIZE]);
