@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/setting.h"
 #include "cluster/admission.h"
 #include "cluster/declared_files.h"
 #include "cluster/pool_lists.h"
@@ -47,27 +48,14 @@ static const char *unwrap(const char *text, const char *label, line_test drops, 
 
 /* --- PostgreSQL's settings */
 
-static const char *name_of(const char *line)
-{
-    line += strspn(line, " \t");
-    return text_printf("%.*s", (int)strcspn(line, " \t="), line);
-}
-
-static const char *value_of(const char *line)
-{
-    const char *value = line + strspn(line, " \t") + strlen(name_of(line));
-    value += strspn(value, " \t=");
-    const char *last_quote = strrchr(value, '\'');
-    return *value == '\'' && last_quote != value
-               ? text_printf("%.*s", (int)(last_quote - value - 1), value + 1)
-               : text_printf("%.*s", (int)strcspn(value, " \t#"), value);
-}
-
 const char *setting_find(const char *text, const char *name)
 {
+    struct setting_line setting;
     const char *value = "";
-    for (char **line = text_split(text, '\n'); *line != NULL; line++) {
-        value = strcmp(name_of(*line), name) == 0 ? value_of(*line) : value;
+    for (const char *line = text; *line != '\0'; line = next_line(line)) {
+        if (setting_parse(line, &setting) && strcmp(setting.name, name) == 0) {
+            value = text_printf("%s", setting.value);
+        }
     }
     return value;
 }
@@ -81,7 +69,11 @@ struct origin {
 static bool is_own_setting(const char *line, const void *data)
 {
     const struct origin *origin = data;
-    const char *name = name_of(line), *value = value_of(line);
+    struct setting_line setting;
+    if (!setting_parse(line, &setting)) {
+        return false;
+    }
+    const char *name = setting.name, *value = setting.value;
     const char *written = json_string_value(json_object_get(origin->written, name));
     bool is_unchanged = origin->written == NULL || (written != NULL && strcmp(written, value) == 0);
     /* A copy cannot tell the primary's own values from pgregent's, except for the timeout of release 0.2.0. */
@@ -127,8 +119,13 @@ static bool is_own_auto_setting(const char *line, const void *data)
 {
     static const char ours[] =
         "wal_receiver_status_interval=0,recovery_min_apply_delay=0,max_standby_streaming_delay=0,restore_command=,"
-        "default_transaction_read_only=on,session_preload_libraries=pgregent_fenced,synchronized_standby_slots=";
-    const char *name = name_of(line), *value = value_of(line);
+        "default_transaction_read_only=on,session_preload_libraries=pgregent_fenced,"
+        "session_preload_libraries=\"pgregent_fenced\",synchronized_standby_slots=";
+    struct setting_line setting;
+    if (!setting_parse(line, &setting)) {
+        return false;
+    }
+    const char *name = setting.name, *value = setting.value;
     (void)data;
     return text_lists("pgregent.stamp,wal_receiver_timeout,wal_retrieve_retry_interval", name) ||
            text_lists(ours, text_printf("%s=%s", name, value)) ||
@@ -138,7 +135,8 @@ static bool is_own_auto_setting(const char *line, const void *data)
 
 static bool is_listed_setting(const char *line, const void *names)
 {
-    return text_lists(names, name_of(line));
+    struct setting_line setting;
+    return setting_parse(line, &setting) && text_lists(names, setting.name);
 }
 
 const char *undo_auto_settings(const char *text, bool drops_upstream, bool drops_standby_names)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/failpoint.h"
+#include "base/setting.h"
 #include "cluster/clone_source.h"
 #include "setup/postgres/tuning.h"
 
@@ -131,7 +132,8 @@ int data_directory_make_standby(const struct setup *setup, const char *conninfo,
     }
     text_begin(&text);
     for (char **line = text_split(old, '\n'); *line != NULL; line++) {
-        const char *name = text_printf("%.*s", (int)strcspn(*line, " ="), *line);
+        struct setting_line setting;
+        const char *name = setting_parse(*line, &setting) ? setting.name : "";
         if (stamp != NULL && strcmp(name, "pgregent.stamp") == 0) {
             text_add(&text, "pgregent.stamp = %s\n", quote_setting(stamp));
         } else if (!setting_is_local(name)) {

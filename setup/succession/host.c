@@ -8,6 +8,7 @@
 #include "cluster/stamp.h"
 #include "setup/credentials/pem.h"
 #include "setup/credentials/renewal.h"
+#include "setup/files/undo.h"
 #include "setup/host/install_paths.h"
 #include "setup/succession/succession.h"
 
@@ -39,12 +40,7 @@ bool succession_has_begun(const struct setup *setup, const char *group)
         (void)file_get_as(&setup->postgres, text_printf("%s/postgresql.auto.conf", setup->host.data_dir),
                           &text, NULL);
     }
-    for (char **line = text_split(text, '\n'); *line != NULL; line++) {
-        const char *quote = strchr(*line, '\'');
-        if (starts_with(*line, "pgregent.stamp") && quote != NULL) {
-            (void)stamp_parse(quote + 1, &stamp);
-        }
-    }
+    (void)stamp_parse(setting_find(text, "pgregent.stamp"), &stamp);
     return group_succeeds(stamp.group, group);
 }
 

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/container.h"
+#include "base/setting.h"
 #include "cluster/reasons.h"
 #include "cluster/server_programs.h"
 #include "setup/host/network.h"
@@ -87,11 +88,13 @@ int prerequisites_check_libraries(const struct setup *setup, const char *name, c
     if (*programs_find_libdir(setup->host.bin_dir, libdir) == '\0') {
         return ERR_OK;
     }
-    for (char **item = text_split(list, ','); *item != NULL; item++) {
-        const char *library = text_replace(text_replace(text_trim(*item), "\"", ""), "\"", "");
-        if (*library != '\0' &&
-            !programs_have_library(libdir, *search_path == '\0' ? "$libdir" : search_path, library)) {
-            return error_report(
+    struct names libraries = {0};
+    int rv = ERR_OK;
+    setting_split_list(list, &libraries);
+    for (size_t i = 0; rv == ERR_OK && i < libraries.n; i++) {
+        const char *library = libraries.list[i];
+        if (!programs_have_library(libdir, *search_path == '\0' ? "$libdir" : search_path, library)) {
+            rv = error_report(
                 err, ERR_REFUSED,
                 PROBLEM(.code = REASON_SERVER_WOULD_NOT_START,
                         .message = text_printf("the library %.100s of %s is not installed on this host",
@@ -99,7 +102,8 @@ int prerequisites_check_libraries(const struct setup *setup, const char *name, c
                         .hint = "Install its package."));
         }
     }
-    return ERR_OK;
+    names_release(&libraries);
+    return rv;
 }
 
 /* The restart also puts into effect what the operator has changed since the last one. */

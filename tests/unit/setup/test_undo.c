@@ -36,6 +36,24 @@ static void test_settings_keep_a_certificate_of_the_operator(void **state)
     assert_string_equal(undo_settings(block_format("settings", theirs), NULL, true), theirs);
 }
 
+static void test_settings_are_read_as_postgresql_reads_them(void **state)
+{
+    static const char ours[] = "ssl = 'on'\nssl_cert_file = '/etc/pgregent/tls/server.crt'\n";
+    static const char theirs[] = "SSL_Cert_File = '/etc/ssl/db.crt'\n";
+    const json_t *written = keep_json(json_pack("{s:s}", "wal_keep_size", "2GB"));
+    (void)state;
+    assert_string_equal(
+        undo_settings(text_printf("%s%s", block_format("settings", ours), theirs), NULL, true),
+        text_printf("%s%s", ours, theirs));
+    assert_string_equal(
+        undo_settings(block_format("settings", "wal_keep_size = '2GB' # pgregent's\n"), written, false), "");
+    /* As ALTER SYSTEM writes the fence under quote_all_identifiers. */
+    assert_string_equal(undo_auto_settings("pgregent.stamp = 'g/main/db1/e1/r1'\n"
+                                           "session_preload_libraries = '\"pgregent_fenced\"'\n",
+                                           false, false),
+                        "");
+}
+
 static void test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them(void **state)
 {
     static const char unmanaged[] = "default_transaction_read_only = 'on'\nrecovery_min_apply_delay = '1h'\n"
@@ -49,7 +67,7 @@ static void test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them(vo
                                        unmanaged),
                            true, true),
         "recovery_min_apply_delay = '1h'\n");
-    assert_string_equal(setting_find(unmanaged, "primary_conninfo"), "host=''a''");
+    assert_string_equal(setting_find(unmanaged, "primary_conninfo"), "host='a'");
 }
 
 static void test_rules_keep_lines_of_the_operator_in_their_place(void **state)
@@ -115,6 +133,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_settings_keep_edits_and_what_needs_a_restart),
         cmocka_unit_test(test_settings_keep_a_certificate_of_the_operator),
+        cmocka_unit_test(test_settings_are_read_as_postgresql_reads_them),
         cmocka_unit_test(test_auto_settings_lose_the_fence_only_if_a_controller_wrote_them),
         cmocka_unit_test(test_rules_keep_lines_of_the_operator_in_their_place),
         cmocka_unit_test(test_pooler_gets_its_lines_back_and_keeps_edits),
