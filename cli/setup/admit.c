@@ -119,11 +119,7 @@ static int run_hosts(struct setup *setup, struct error *err)
     rv = rv == ERR_OK
              ? file_edit_as(&setup->postgres, host->hba_file, keep_memory(admission_apply(old, hosts)), err)
              : rv;
-    return rv == ERR_OK && server_is_running(setup)
-               ? account_run(&setup->postgres,
-                             ARGUMENTS(server_program(setup, "pg_ctl"), "reload", "-D", host->data_dir), NULL,
-                             err)
-               : rv;
+    return rv == ERR_OK ? server_reread(setup, err) : rv;
 }
 
 const struct step hosts_step = {"hosts", plan_hosts, run_hosts, true};

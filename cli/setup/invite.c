@@ -137,10 +137,8 @@ static int serve(struct cli *cli, struct error *err)
 
 static int revoke_token(struct error *err)
 {
-    if (unlink(INVITATION_FILE) != 0 && errno != ENOENT) {
-        return path_error(err, "remove", INVITATION_FILE);
-    }
-    return SYSTEMCTL(NULL, "is-active", UNIT) == ERR_OK ? SYSTEMCTL(err, "stop", UNIT) : ERR_OK;
+    int rv = file_remove(INVITATION_FILE, err);
+    return rv == ERR_OK ? unit_if_active("stop", UNIT, err) : rv;
 }
 
 /* A transient unit: the port is open only while a token is valid, and not after a reboot. Its one capability is for

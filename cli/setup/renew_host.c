@@ -15,23 +15,18 @@
 #include "setup/credentials/pem.h"
 #include "setup/credentials/renewal.h"
 #include "setup/pooler/pooler.h"
+#include "setup/postgres/server.h"
 
 #define CONTROLLER_SERVER_CA CONTROLLER_HOME "/.postgresql/root.crt"
 
 enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };
 
-/* A program that does not run reads the files when it starts. */
-static int reload_unit(const char *unit, struct error *err)
-{
-    return SYSTEMCTL(NULL, "is-active", unit) == ERR_OK ? SYSTEMCTL(err, "reload", unit) : ERR_OK;
-}
-
 static int reload_server(const struct setup *setup, struct error *err)
 {
-    const char *pg_ctl = text_printf("%s/pg_ctl", setup->host.bin_dir), *data = setup->host.data_dir;
-    return account_run(&setup->postgres, ARGUMENTS(pg_ctl, "status", "-D", data), NULL, NULL) == ERR_REJECTED
+    const char *data = setup->host.data_dir;
+    return PG_CTL(setup, NULL, "status", "-D", data) == ERR_REJECTED
                ? ERR_OK
-               : account_run(&setup->postgres, ARGUMENTS(pg_ctl, "reload", "-D", data), NULL, err);
+               : PG_CTL(setup, err, "reload", "-D", data);
 }
 
 static int update_controllers_copy(struct error *err)
@@ -48,10 +43,10 @@ static int reload_programs(const struct setup *setup, struct error *err)
     bool is_pooler_affected =
         setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL;
     int rv = update_controllers_copy(err);
-    rv = rv == ERR_OK ? reload_unit("pgregentd", err) : rv;
+    rv = rv == ERR_OK ? unit_if_active("reload", "pgregentd", err) : rv;
     rv = rv == ERR_OK && !setup->host.is_witness ? reload_server(setup, err) : rv;
-    rv = rv == ERR_OK && is_pooler_affected ? reload_unit("pgbouncer", err) : rv;
-    return rv == ERR_OK ? reload_unit("pgregent-agent", err) : rv;
+    rv = rv == ERR_OK && is_pooler_affected ? unit_if_active("reload", "pgbouncer", err) : rv;
+    return rv == ERR_OK ? unit_if_active("reload", "pgregent-agent", err) : rv;
 }
 
 static json_t *list_times_of_issue(void)

@@ -39,9 +39,7 @@ static int run_site(struct setup *setup, struct error *err)
             controller_file_set_site(file_text(CONTROLLER_FILE), setup->wishes.site, setup->host.is_witness),
             err);
     }
-    if (rv == ERR_OK && SYSTEMCTL(NULL, "is-active", "pgregentd") == ERR_OK) {
-        rv = SYSTEMCTL(err, "reload", "pgregentd");
-    }
+    rv = rv == ERR_OK ? unit_if_active("reload", "pgregentd", err) : rv;
     if (rv == ERR_OK && setup_has_done(setup, agent_step.name)) {
         rv = move_node(setup, err);
     }

@@ -218,7 +218,7 @@ static bool plan_vip(struct setup *setup)
 /* The file changes only while the unit is down, so the plan sees a run that was interrupted. The agent rereads it. */
 static int run_vip(struct setup *setup, struct error *err)
 {
-    int rv = SYSTEMCTL(NULL, "is-active", VIP_UNIT) == ERR_OK ? SYSTEMCTL(err, "stop", VIP_UNIT) : ERR_OK;
+    int rv = unit_if_active("stop", VIP_UNIT, err);
     if (rv == ERR_OK && setup->bundle.vip == NULL) {
         (void)SYSTEMCTL(NULL, "disable", VIP_UNIT);
         return file_remove(VIP_FILE, err);

@@ -147,10 +147,8 @@ static bool start_server(const struct setup *setup)
 {
     if (!server_is_running(setup)) {
         /* Its exit code proves nothing: in PostgreSQL 18 it is 0 if a standby that was shut down does not start. */
-        (void)account_run(&setup->postgres,
-                          ARGUMENTS(server_program(setup, "pg_ctl"), "start", "--timeout=3", "-D",
-                                    setup->host.data_dir, "-l", CONTAINER_SERVER_LOG),
-                          NULL, NULL);
+        (void)PG_CTL(setup, NULL, "start", "--timeout=3", "-D", setup->host.data_dir, "-l",
+                     CONTAINER_SERVER_LOG);
     }
     return server_is_running(setup);
 }

@@ -467,6 +467,11 @@ int systemctl(const char *const *arguments, struct error *err)
                : account_run(&root_account, ARGUMENTS(agent, "--service", verb, service), NULL, err);
 }
 
+int unit_if_active(const char *verb, const char *unit, struct error *err)
+{
+    return SYSTEMCTL(NULL, "is-active", unit) == ERR_OK ? SYSTEMCTL(err, verb, unit) : ERR_OK;
+}
+
 const char *unit_property(const char *unit, const char *name)
 {
     const char *value = "";

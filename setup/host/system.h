@@ -77,6 +77,8 @@ const char *program_find(const char *name);
 /* In a container it asks the supervisor, for which there is nothing to enable or link. */
 int systemctl(const char *const *arguments, struct error *err);
 #define SYSTEMCTL(err, ...) systemctl(ARGUMENTS("systemctl", __VA_ARGS__), (err))
+/* Stops or reloads a unit if it runs. One that does not reads its files when it starts. */
+int unit_if_active(const char *verb, const char *unit, struct error *err);
 /* As `systemctl show` has it. */
 const char *unit_property(const char *unit, const char *name);
 

@@ -234,11 +234,8 @@ static void start_standby(const struct setup *setup)
     if (*host->service != '\0') {
         (void)SYSTEMCTL(NULL, "restart", host->service);
     } else {
-        (void)account_run(&setup->postgres,
-                          ARGUMENTS(server_program(setup, "pg_ctl"), "start", "-D",
-                                    path_parent(host->config_file), "-l",
-                                    text_printf("%s/server.log", host->data_dir)),
-                          NULL, NULL);
+        (void)PG_CTL(setup, NULL, "start", "-D", path_parent(host->config_file), "-l",
+                     text_printf("%s/server.log", host->data_dir));
     }
 }
 
@@ -294,11 +291,7 @@ static int run_access(struct leave *leave, struct error *err)
     if (rv == ERR_OK && file_get_as(&setup->postgres, setup->host.ident_file, &text, NULL) == ERR_OK) {
         rv = file_edit_as(&setup->postgres, setup->host.ident_file, undo_declared_rules(text), err);
     }
-    return rv == ERR_OK && server_is_running(setup)
-               ? account_run(&setup->postgres,
-                             ARGUMENTS(server_program(setup, "pg_ctl"), "reload", "-D", setup->host.data_dir),
-                             NULL, err)
-               : rv;
+    return rv == ERR_OK ? server_reread(setup, err) : rv;
 }
 
 const struct leave_step leave_access_step = {"access", plan_access, run_access};

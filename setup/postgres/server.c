@@ -164,10 +164,8 @@ int server_launch(const struct setup *setup, struct error *err)
         /* Unlike "start", this also works if systemd has not noticed that the server ended. */
         rv = SYSTEMCTL(err, "restart", host->service);
     } else if (!server_is_running(setup)) {
-        rv = account_run(&setup->postgres,
-                         ARGUMENTS(server_program(setup, "pg_ctl"), "start", "--no-wait", "-D",
-                                   path_parent(host->config_file), "-l", find_log(setup)),
-                         NULL, err);
+        rv = PG_CTL(setup, err, "start", "--no-wait", "-D", path_parent(host->config_file), "-l",
+                    find_log(setup));
     }
     return rv == ERR_OK ? wait_until_ready(setup, err) : rv;
 }
@@ -176,10 +174,7 @@ int server_stop(const struct setup *setup, struct error *err)
 {
     int rv = *setup->host.service == '\0' ? ERR_OK : SYSTEMCTL(err, "stop", setup->host.service);
     if (rv == ERR_OK && server_is_running(setup)) {
-        rv = account_run(&setup->postgres,
-                         ARGUMENTS(server_program(setup, "pg_ctl"), "stop", "--mode=fast", "--timeout=3600",
-                                   "-D", setup->host.data_dir),
-                         NULL, err);
+        rv = PG_CTL(setup, err, "stop", "--mode=fast", "--timeout=3600", "-D", setup->host.data_dir);
     }
     return rv;
 }
@@ -191,6 +186,11 @@ int server_restart(const struct setup *setup, struct error *err)
                                          : server_stop(setup, err);
     (void)FAILPOINT("setup.restart.stopped");
     return rv == ERR_OK ? server_launch(setup, err) : rv;
+}
+
+int server_reread(const struct setup *setup, struct error *err)
+{
+    return server_is_running(setup) ? PG_CTL(setup, err, "reload", "-D", setup->host.data_dir) : ERR_OK;
 }
 
 const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file)

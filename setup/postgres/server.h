@@ -26,6 +26,9 @@ const char *server_process_file(const struct setup *setup, const char *name);
 /* Whether its unit started it, and so can stop it. */
 bool server_is_in_service(const struct setup *setup);
 const char *server_program(const struct setup *setup, const char *name);
+/* Runs pg_ctl as the server's user. */
+#define PG_CTL(setup, err, ...)                                                                              \
+    account_run(&(setup)->postgres, ARGUMENTS(server_program(setup, "pg_ctl"), __VA_ARGS__), NULL, (err))
 /* As its configuration files have it now. */
 int server_ask_setting(const struct setup *setup, const char *name, const char **ret_value,
                        struct error *err);
@@ -36,6 +39,8 @@ int server_enable(const struct setup *setup, struct error *err);
 int server_launch(const struct setup *setup, struct error *err);
 int server_stop(const struct setup *setup, struct error *err);
 int server_restart(const struct setup *setup, struct error *err);
+/* A server that is down reads its files when it starts. */
+int server_reread(const struct setup *setup, struct error *err);
 
 /* A superuser's session over the Unix socket. After its first error it runs nothing more, and its values are "". */
 struct session {
