@@ -136,15 +136,13 @@ const struct step node_step = {"node", plan_node, run_node_step, false};
 
 static bool plan_endpoints(struct setup *setup)
 {
-    const char *now;
     json_t *group;
     if (!setup_has_done(setup, endpoints_step.name)) {
         return true;
     }
-    (void)file_get(CLI_FILE, &now, NULL);
     bool is_stale = api_ask(setup->data, "/v1/controllers", NULL, &group, NULL) == ERR_OK &&
                     *text_of(group, "leader") != '\0' &&
-                    strcmp(now, credentials_cli_settings(endpoints_of(group))) != 0;
+                    strcmp(file_text(CLI_FILE), credentials_cli_settings(endpoints_of(group))) != 0;
     if (is_stale) {
         plan_add(setup, "List the current controllers in " CLI_FILE ".");
     }

@@ -129,10 +129,8 @@ const char *credentials_cli_settings(const char *endpoints)
 
 void credentials_reread(const char *path, const char *user, const char **password)
 {
-    const char *text;
     struct passfile passfile;
-    (void)file_get(path, &text, NULL);
-    passfile_parse(text, user, &passfile);
+    passfile_parse(file_text(path), user, &passfile);
     if (*passfile.password != '\0') {
         *password = text_printf("%s", passfile.password);
     }

@@ -178,8 +178,7 @@ const char *network_of(const char *address)
 /* "" if there is none. */
 static const char *find_default_interface(void)
 {
-    const char *routes;
-    (void)file_get("/proc/net/route", &routes, NULL);
+    const char *routes = file_text("/proc/net/route");
     for (char **line = text_split(routes, '\n'); *line != NULL; line++) {
         char **columns = text_split(*line, '\t');
         if (columns[0] != NULL && columns[1] != NULL && strcmp(columns[1], "00000000") == 0) {

@@ -238,11 +238,17 @@ int file_get(const char *path, const char **ret_text, struct error *err)
     return file_get_as(&keeper, path, ret_text, err);
 }
 
-const char *file_text(const char *path)
+const char *file_text_as(const struct account *user, const char *path)
 {
     const char *text;
-    (void)file_get(path, &text, NULL);
+    (void)file_get_as(user, path, &text, NULL);
     return text;
+}
+
+const char *file_text(const char *path)
+{
+    struct account keeper = find_keeper(path);
+    return file_text_as(&keeper, path);
 }
 
 /* As the current user. */

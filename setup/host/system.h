@@ -50,6 +50,7 @@ int file_get(const char *path, const char **ret_text, struct error *err);
 int file_get_as(const struct account *user, const char *path, const char **ret_text, struct error *err);
 /* "" if it cannot be read. */
 const char *file_text(const char *path);
+const char *file_text_as(const struct account *user, const char *path);
 /* Atomic and durable. */
 int file_put(const char *path, const char *text, uid_t uid, gid_t gid, mode_t mode, struct error *err);
 /* The same for an operator's file. Its owner and mode stay, and its first version is kept as PATH.before-pgregent.

@@ -27,7 +27,7 @@ static int load_from_traces(struct leave *leave, struct error *err)
     const char *text = "";
     char name[256] = "";
     if (server_locate(setup, 0, NULL) == ERR_OK) {
-        (void)file_get_as(&setup->postgres, setup->host.config_file, &text, NULL);
+        text = file_text_as(&setup->postgres, setup->host.config_file);
     }
     if (strstr(text, "# BEGIN pgregent settings\n") == NULL && !path_exists(LEAVE_FILE)) {
         return error_report(
@@ -41,7 +41,7 @@ static int load_from_traces(struct leave *leave, struct error *err)
                                     .hint = "Name it with --data-dir."));
     }
     (void)gethostname(name, sizeof name - 1);
-    (void)file_get(POOLER_INI, &text, NULL);
+    text = file_text(POOLER_INI);
     setup->bundle = (struct bundle){.name = text_printf("%s", name),
                                     .address = "127.0.0.1",
                                     .cluster = "(unknown)",
@@ -147,12 +147,9 @@ static int stop_service(const char *unit, struct error *err)
 static const char *find_worker(void)
 {
     for (char **pid = list_directory("/proc"); pid != NULL && *pid != NULL; pid++) {
-        const char *name = "", *groups = "";
         if (strtol(*pid, NULL, 10) > 0 &&
-            file_get(text_printf("/proc/%s/comm", *pid), &name, NULL) == ERR_OK &&
-            strcmp(name, "pgregent-worker\n") == 0 &&
-            file_get(text_printf("/proc/%s/cgroup", *pid), &groups, NULL) == ERR_OK &&
-            strstr(groups, "/pgregent-agent.service") != NULL) {
+            strcmp(file_text(text_printf("/proc/%s/comm", *pid)), "pgregent-worker\n") == 0 &&
+            strstr(file_text(text_printf("/proc/%s/cgroup", *pid)), "/pgregent-agent.service") != NULL) {
             return *pid;
         }
     }
@@ -186,8 +183,8 @@ static int run_services(struct leave *leave, struct error *err)
         (void)SYSTEMCTL(NULL, "stop", "pgregent-certificates.socket");
     }
     for (char **name = list_directory(UNIT_DIR); rv == ERR_OK && name != NULL && *name != NULL; name++) {
-        const char *path = text_printf(UNIT_DIR "/%s/pgregent.conf", *name), *text;
-        if (file_get(path, &text, NULL) == ERR_OK && starts_with(text, "# Written by pgregent")) {
+        const char *path = text_printf(UNIT_DIR "/%s/pgregent.conf", *name);
+        if (starts_with(file_text(path), "# Written by pgregent")) {
             rv = drop_in_remove(path, err);
         }
     }

@@ -84,13 +84,6 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
 
 /* --- The way to the local server */
 
-static const char *read_rules(const struct setup *setup)
-{
-    const char *text;
-    (void)file_get_as(&setup->postgres, setup->host.hba_file, &text, NULL);
-    return text;
-}
-
 /* Over loopback if the operator's rules admit that, so that pg_hba.conf needs no line of ours. */
 static const char *find_local_host(const struct setup *setup)
 {
@@ -99,14 +92,14 @@ static const char *find_local_host(const struct setup *setup)
         (void)close(fd);
     }
     return fd >= 0 && strcmp(setup->bundle.client_method, "md5") != 0 &&
-                   rules_admit(read_rules(setup), LOOPBACK "/32")
+                   rules_admit(file_text_as(&setup->postgres, setup->host.hba_file), LOOPBACK "/32")
                ? LOOPBACK
                : setup->bundle.address;
 }
 
 static int admit(const struct setup *setup, const char *address, struct error *err)
 {
-    const char *rules = read_rules(setup);
+    const char *rules = file_text_as(&setup->postgres, setup->host.hba_file);
     const char *network = text_printf("%s/%d", address, strchr(address, ':') == NULL ? 32 : 128);
     return rules_admit(rules, network)
                ? ERR_OK

@@ -32,8 +32,7 @@ static bool is_readable(const struct leave *leave, const char *path)
 
 static const char *auto_setting(const struct leave *leave, const char *name)
 {
-    const char *text;
-    (void)file_get_as(&leave->setup.postgres, data_file(leave, "postgresql.auto.conf"), &text, NULL);
+    const char *text = file_text_as(&leave->setup.postgres, data_file(leave, "postgresql.auto.conf"));
     return setting_find(text, name);
 }
 

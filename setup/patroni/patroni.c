@@ -64,8 +64,8 @@ static int read_server(const struct setup *setup, struct remains *remains, struc
 {
     struct patroni_source *source = &remains->source;
     /* The rules of a file that cannot be read are left out. */
-    (void)file_get_as(&setup->postgres, setup->host.hba_file, &source->hba, NULL);
-    (void)file_get_as(&setup->postgres, setup->host.ident_file, &source->ident, NULL);
+    source->hba = file_text_as(&setup->postgres, setup->host.hba_file);
+    source->ident = file_text_as(&setup->postgres, setup->host.ident_file);
     struct session session = session_open(setup, "postgres", err);
     for (const char **pair = session_column(&session, LAST_VALUES_SQL); *pair != NULL; pair++) {
         size_t length = strcspn(*pair, "=");

@@ -63,7 +63,6 @@ static bool must_set_role(struct setup *setup)
 
 static bool plan_probe(struct setup *setup)
 {
-    const char *text;
     /* A witness has no replication passfile from which to tell the password after a rotation. */
     if (*setup->bundle.client_method == '\0' ||
         (setup->host.is_witness && setup_has_done(setup, probe_step.name))) {
@@ -72,8 +71,8 @@ static bool plan_probe(struct setup *setup)
     bool sets_role = setup_has_done(setup, roles_step.name) || setup_has_done(setup, STEP_AGENT)
                          ? must_set_role(setup)
                          : setup->host.is_founder;
-    (void)file_get(passfile_path(setup), &text, NULL);
-    bool writes_file = setup->host.is_controller && !starts_with(text, passfile_text(setup));
+    bool writes_file =
+        setup->host.is_controller && !starts_with(file_text(passfile_path(setup)), passfile_text(setup));
     if (sets_role) {
         plan_add(setup, "Set up the role " PROBE_ROLE ", which has no privileges. The controllers log in as "
                         "that role to test PgBouncer.");

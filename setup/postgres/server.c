@@ -23,8 +23,7 @@ const char *server_program(const struct setup *setup, const char *name)
 
 static const char *read_lock(const struct setup *setup, unsigned index)
 {
-    const char *text;
-    (void)file_get_as(&setup->postgres, text_printf("%s/postmaster.pid", setup->host.data_dir), &text, NULL);
+    const char *text = file_text_as(&setup->postgres, text_printf("%s/postmaster.pid", setup->host.data_dir));
     char **line = text_split(text, '\n');
     for (unsigned i = 0; i < index && *line != NULL; i++) {
         line++;
@@ -58,8 +57,7 @@ bool server_is_running(const struct setup *setup)
 
 bool server_is_in_service(const struct setup *setup)
 {
-    const char *groups;
-    (void)file_get(server_process_file(setup, "cgroup"), &groups, NULL);
+    const char *groups = file_text(server_process_file(setup, "cgroup"));
     return *setup->host.service != '\0' &&
            strstr(groups, text_printf("/%s.service", setup->host.service)) != NULL;
 }
@@ -149,9 +147,8 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
 int server_enable(const struct setup *setup, struct error *err)
 {
     const struct host *host = &setup->host;
-    const char *start_conf;
-    (void)file_get_as(&setup->postgres, text_printf("%s/start.conf", path_parent(host->config_file)),
-                      &start_conf, NULL);
+    const char *start_conf =
+        file_text_as(&setup->postgres, text_printf("%s/start.conf", path_parent(host->config_file)));
     bool is_automatic = strstr(text_printf("\n%s", start_conf), "\nauto") != NULL;
     return *host->service == '\0' || is_automatic ? ERR_OK : SYSTEMCTL(err, "enable", host->service);
 }

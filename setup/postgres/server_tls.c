@@ -86,9 +86,8 @@ static int check_given(const struct setup *setup, struct pair pair, struct error
 /* Which names clients use is not known here, so this finds only what is plainly different. */
 static void compare_with_primary(struct setup *setup, const char *path, PGconn *primary)
 {
-    const char *text;
-    (void)file_get_as(&setup->postgres,
-                      *path == '/' ? path : text_printf("%s/%s", setup->host.data_dir, path), &text, NULL);
+    const char *text = file_text_as(&setup->postgres,
+                                    *path == '/' ? path : text_printf("%s/%s", setup->host.data_dir, path));
     SSL *ssl = PQsslStruct(primary, "OpenSSL");
     X509 *own = pem_read_certificate(text);
     X509 *theirs = ssl == NULL ? NULL : SSL_get0_peer_certificate(ssl);

@@ -37,8 +37,7 @@ bool succession_has_begun(const struct setup *setup, const char *group)
     struct stamp stamp = {0};
     const char *text = "";
     if (!setup->host.is_witness) {
-        (void)file_get_as(&setup->postgres, text_printf("%s/postgresql.auto.conf", setup->host.data_dir),
-                          &text, NULL);
+        text = file_text_as(&setup->postgres, text_printf("%s/postgresql.auto.conf", setup->host.data_dir));
     }
     (void)stamp_parse(setting_find(text, "pgregent.stamp"), &stamp);
     return group_succeeds(stamp.group, group);

@@ -433,8 +433,7 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
 /* A standby keeps its own rules, which become the cluster's at a failover. */
 static void compare_rules(struct setup *setup)
 {
-    const char *own;
-    (void)file_get_as(&setup->postgres, setup->host.hba_file, &own, NULL);
+    const char *own = file_text_as(&setup->postgres, setup->host.hba_file);
     const char *missing = hba_find_missing(setup->bundle.hba, own);
     if (missing != NULL) { /* Its options may hold a password. */
         plan_warn(setup, PROBLEM(.code = "clients_locked_out",
