@@ -31,12 +31,6 @@ static const char *draft_of(const char *directory)
     return text_printf("%s.pgregent-new", directory);
 }
 
-static int remove_draft(const char *directory, struct error *err)
-{
-    return account_run(&root_account, ARGUMENTS("rm", "-rf", "--one-file-system", draft_of(directory)), NULL,
-                       err);
-}
-
 /* NULL if it is that of another rotation. */
 static json_t *load_state(const char *directory, const char *rotation)
 {
@@ -189,7 +183,7 @@ static int write_draft(const char *directory, const char *rotation, json_t *file
 {
     const char *draft = draft_of(directory), *name;
     json_t *text;
-    int rv = remove_draft(directory, err);
+    int rv = tree_remove_as(&root_account, draft_of(directory), err);
     rv = rv == ERR_OK ? account_run(&root_account,
                                     ARGUMENTS("cp", "-al", text_printf("%s/.", directory), draft), NULL, err)
                       : rv;
@@ -234,6 +228,6 @@ int renewal_install(const char *directory, const char *rotation, const json_t *g
 int renewal_finish(const char *directory, const char *rotation, struct error *err)
 {
     int rv = directory_sync(path_parent(directory), err); /* The process that renamed it may have died. */
-    rv = rv == ERR_OK ? remove_draft(directory, err) : rv;
+    rv = rv == ERR_OK ? tree_remove_as(&root_account, draft_of(directory), err) : rv;
     return rv == ERR_OK ? save_state(directory, rotation, "loaded", json_true(), err) : rv;
 }

@@ -364,6 +364,20 @@ int drop_in_remove(const char *path, struct error *err)
     return rv;
 }
 
+int tree_remove_as(const struct account *user, const char *path, struct error *err)
+{
+    return account_run(user, ARGUMENTS("rm", "-rf", "--one-file-system", "--", path), NULL, err);
+}
+
+const char *path_find_free(const char *path)
+{
+    const char *name = path;
+    for (int n = 2; path_exists(name); n++) {
+        name = text_printf("%s.%d", path, n);
+    }
+    return name;
+}
+
 const char *file_in_memory(const char *text)
 {
     int fd = memfd_create("pgregent", MFD_CLOEXEC);

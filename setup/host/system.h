@@ -62,6 +62,10 @@ int file_check_as(const struct account *user, const char *path, bool edits, stru
 /* A file that is missing is no error. The second also removes its directory if that is empty then. */
 int file_remove(const char *path, struct error *err);
 int drop_in_remove(const char *path, struct error *err);
+/* As @user, and without entering another file system. */
+int tree_remove_as(const struct account *user, const char *path, struct error *err);
+/* @path, or else the first of PATH.2, PATH.3 and so on, that does not exist. */
+const char *path_find_free(const char *path);
 /* A path under which this process alone can read @text; nothing reaches a disk. NULL on failure. */
 const char *file_in_memory(const char *text);
 

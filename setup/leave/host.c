@@ -199,19 +199,10 @@ const struct leave_step leave_services_step = {"services", plan_services, run_se
 
 /* --- The files */
 
-static const char *free_name(const char *path)
-{
-    const char *name = path;
-    for (int n = 2; path_exists(name); n++) {
-        name = text_printf("%s.%d", path, n);
-    }
-    return name;
-}
-
 static bool plan_files(struct leave *leave)
 {
     struct setup *setup = &leave->setup;
-    const char *target = free_name(LEFT_DIR);
+    const char *target = path_find_free(LEFT_DIR);
     plan_add(setup,
              "Move " ETC_DIR " to %s, and what is in " CONTROLLER_HOME " and " AGENT_HOME
              " to a directory \"left\" in each.",
@@ -233,7 +224,7 @@ static int clear_home(const char *home, struct error *err)
         return ERR_OK;
     }
     act_as(&owner);
-    const char *target = free_name(text_printf("%s/left", home));
+    const char *target = path_find_free(text_printf("%s/left", home));
     int rv = ERR_OK;
     for (char **name = list_directory(home); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf("%s/%s", home, *name);
@@ -253,10 +244,8 @@ static int run_files(struct leave *leave, struct error *err)
     (void)leave;
     int rv = clear_home(CONTROLLER_HOME, err);
     rv = rv == ERR_OK ? clear_home(AGENT_HOME, err) : rv;
-    rv = rv == ERR_OK
-             ? account_run(&root_account, ARGUMENTS("rm", "-rf", "--one-file-system", AGENT_RUN), NULL, err)
-             : rv;
-    const char *target = free_name(LEFT_DIR);
+    rv = rv == ERR_OK ? tree_remove_as(&root_account, AGENT_RUN, err) : rv;
+    const char *target = path_find_free(LEFT_DIR);
     if (rv == ERR_OK && (rename(ETC_DIR, target) != 0 || chmod(target, 0700) != 0)) {
         rv = path_error(err, "move", ETC_DIR);
     }

@@ -88,7 +88,7 @@ int succession_make_ca(const char *former, const char *group, struct error *err)
     if (strcmp(succession_group_of(file_text(CA_DIR "/ca.crt")), group) == 0) {
         return ERR_OK;
     }
-    int rv = account_run(&root_account, ARGUMENTS("rm", "-rf", draft), NULL, err);
+    int rv = tree_remove_as(&root_account, draft, err);
     rv = rv == ERR_OK ? certificates_make_ca(draft, group, err) : rv;
     rv = rv == ERR_OK ? make_server_ca(draft, aside(CA_DIR, former), err) : rv;
     rv = rv == ERR_OK ? account_run(&root_account, ARGUMENTS("sync", "--file-system", draft), NULL, err) : rv;

@@ -466,10 +466,7 @@ static int survey_data(struct setup *setup, struct error *err)
                                   .hint = "Stop it."));
     }
     if (host->fate == DATA_UNUSED || host->fate == DATA_REPLACED) {
-        host->aside = text_printf("%s.before-pgregent", host->data_dir);
-        for (int n = 2; path_exists(host->aside); n++) {
-            host->aside = text_printf("%s.before-pgregent.%d", host->data_dir, n);
-        }
+        host->aside = path_find_free(text_printf("%s.before-pgregent", host->data_dir));
     }
     return rv == ERR_OK ? server_check_files(setup, err) : rv;
 }
