@@ -158,12 +158,7 @@ static int start_service(const struct token *token, struct error *err)
                                    text_printf("ReadWritePaths=" ETC_DIR), program, "invite", "--serve"),
                          NULL, err);
     uint64_t start_ms = clock_now_ms();
-    while (rv == ERR_OK && time(NULL) < token->expires_s) {
-        int fd = network_connect(token->address, token->port);
-        if (fd >= 0) {
-            (void)close(fd);
-            break;
-        }
+    while (rv == ERR_OK && time(NULL) < token->expires_s && !network_is_open(token->address, token->port)) {
         if (!pause_within(start_ms, START_MS)) {
             rv = error_report(
                 err, ERR_IO,

@@ -10,7 +10,9 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <uv.h>
 
+#include "base/filesystem.h"
 #include "setup/host/system.h"
 #include "setup/host/text.h"
 
@@ -226,20 +228,13 @@ int network_find_address(const char **ret_address, struct error *err)
 static int open_socket(const char *address, int port, int type, struct sockaddr_storage *ret_name)
 {
     const struct timeval limit = {.tv_sec = TIMEOUT_S};
-    struct ip ip;
-    if (!ip_parse(address, &ip)) {
+    *ret_name = (struct sockaddr_storage){0};
+    if (uv_ip4_addr(address, port, (struct sockaddr_in *)ret_name) != 0 &&
+        uv_ip6_addr(address, port, (struct sockaddr_in6 *)ret_name) != 0) {
         errno = EINVAL;
         return -1;
     }
-    *ret_name = (struct sockaddr_storage){.ss_family = (sa_family_t)ip.family};
-    if (ip.family == AF_INET) {
-        ((struct sockaddr_in *)ret_name)->sin_port = htons((uint16_t)port);
-        (void)memcpy(&((struct sockaddr_in *)ret_name)->sin_addr, ip.bytes, ip.length);
-    } else {
-        ((struct sockaddr_in6 *)ret_name)->sin6_port = htons((uint16_t)port);
-        (void)memcpy(&((struct sockaddr_in6 *)ret_name)->sin6_addr, ip.bytes, ip.length);
-    }
-    int fd = socket(ip.family, type | SOCK_CLOEXEC, 0);
+    int fd = socket(ret_name->ss_family, type | SOCK_CLOEXEC, 0);
     if (fd >= 0) {
         (void)setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
         (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
@@ -249,11 +244,8 @@ static int open_socket(const char *address, int port, int type, struct sockaddr_
 
 static int give_up(int fd)
 {
-    int reason = errno == EINPROGRESS ? ETIMEDOUT : errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    errno = reason;
+    errno = errno == EINPROGRESS ? ETIMEDOUT : errno;
+    (void)close_keeping_errno(fd, false);
     return -1;
 }
 
@@ -267,6 +259,12 @@ static int dial(const char *address, int port, int type)
 int network_connect(const char *address, int port)
 {
     return dial(address, port, SOCK_STREAM);
+}
+
+bool network_is_open(const char *address, int port)
+{
+    int fd = network_connect(address, port);
+    return close_keeping_errno(fd, fd >= 0);
 }
 
 const char *network_source_for(const char *address)

@@ -31,5 +31,7 @@ const char *network_source_for(const char *address);
 /* A TCP socket with time limits on each operation, or -1 with errno set. */
 int network_connect(const char *address, int port);
 int network_listen(const char *address, int port);
+/* Whether a program accepts connections there. */
+bool network_is_open(const char *address, int port);
 
 #endif

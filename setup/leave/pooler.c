@@ -4,7 +4,6 @@
  * host it closes its port, so that clients move on to a PgBouncer that follows failovers. */
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/failpoint.h"
 #include "base/json_stream.h"
@@ -87,11 +86,7 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
 /* Over loopback if the operator's rules admit that, so that pg_hba.conf needs no line of ours. */
 static const char *find_local_host(const struct setup *setup)
 {
-    int fd = network_connect(LOOPBACK, setup->host.port);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return fd >= 0 && strcmp(setup->bundle.client_method, "md5") != 0 &&
+    return network_is_open(LOOPBACK, setup->host.port) && strcmp(setup->bundle.client_method, "md5") != 0 &&
                    rules_admit(file_text_as(&setup->postgres, setup->host.hba_file), LOOPBACK "/32")
                ? LOOPBACK
                : setup->bundle.address;

@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cluster/declared_files.h"
 #include "setup/host/network.h"
@@ -98,10 +97,7 @@ static bool is(struct session *session, const char *name, const char *value)
 static void tune_listening(struct setup *setup, struct session *session)
 {
     const char *now = session_setting(session, "listen_addresses");
-    int fd = network_connect(setup->bundle.address, setup->host.port);
-    if (fd >= 0) {
-        (void)close(fd);
-    } else {
+    if (!network_is_open(setup->bundle.address, setup->host.port)) {
         set_with_restart(setup, "listen_addresses",
                          *now == '\0' || strcmp(now, "localhost") == 0
                              ? "*"

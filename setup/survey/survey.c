@@ -1,7 +1,6 @@
 /* Inspects the host and decides what to do with it. Nothing here changes anything. */
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/container.h"
 #include "cluster/old_lookup.h"
@@ -457,9 +456,7 @@ static int survey_data(struct setup *setup, struct error *err)
         rv = refuse_data(setup, "holds data, and its server is not running",
                          "Start it, so that pgregent can look at it. ", err);
     }
-    int fd = rv == ERR_OK && !server_is_running(setup) ? network_connect("127.0.0.1", host->port) : -1;
-    if (fd >= 0) {
-        (void)close(fd);
+    if (rv == ERR_OK && !server_is_running(setup) && network_is_open("127.0.0.1", host->port)) {
         rv = error_report(err, ERR_REFUSED,
                           PROBLEM(.code = "port_in_use",
                                   .message = text_printf("another server listens on port %d", host->port),
