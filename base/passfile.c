@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/filesystem.h"
 #include "base/memory.h"
 #include "base/scram.h"
 #include "base/text.h"
@@ -288,12 +289,8 @@ static int read_text(const char *path, char ret_text[PASSFILE_SIZE], struct erro
         errno = EFBIG;
         length = -1;
     }
-    int rv = length < 0 ? fail(err, "read", path) : ERR_OK;
     ret_text[length < 0 ? 0 : length] = '\0';
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rv;
+    return close_keeping_errno(fd, length >= 0) ? ERR_OK : fail(err, "read", path);
 }
 
 int passfile_load(const char *path, const char *user, struct passfile *ret_passfile, struct error *err)
@@ -321,10 +318,7 @@ static int overwrite(const char *path, size_t old, const char *text, struct erro
     padded[length] = '\n';
     is_written =
         is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0 && fsync(fd) == 0;
-    int rv = is_written ? ERR_OK : fail(err, "write", path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    int rv = close_keeping_errno(fd, is_written) ? ERR_OK : fail(err, "write", path);
     free(padded);
     return rv;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/filesystem.h"
 #include "base/text.h"
 
 enum { PAUSE_WAIT_MS = 1500, ASK_EVERY_MS = 20 };
@@ -91,9 +92,7 @@ static int open_as(struct sockaddr_un name, socklen_t size)
 {
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0 && bind(fd, (const struct sockaddr *)&name, size) != 0) {
-        int reason = errno;
-        (void)close(fd);
-        errno = reason;
+        (void)close_keeping_errno(fd, false);
         return -1;
     }
     return fd;

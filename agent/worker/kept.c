@@ -164,13 +164,9 @@ static bool copy_file(const char *from, const struct stat *status, const char *t
     bool is_done = length == 0 &&
                    futimens(target, (struct timespec[]){status->st_atim, status->st_mtim}) == 0 &&
                    fsync(target) == 0 && rename(partial, to) == 0;
+    (void)close_keeping_errno(source, true);
+    (void)close_keeping_errno(target, true);
     int error = errno;
-    if (source >= 0) {
-        (void)close(source);
-    }
-    if (target >= 0) {
-        (void)close(target);
-    }
     (void)unlink(partial);
     errno = error;
     return is_done;

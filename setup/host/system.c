@@ -168,9 +168,7 @@ static int make_as(const struct account *user, const char *path, uid_t uid, gid_
     int fd = mkdir(path, 0700) == 0 || errno == EEXIST ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     int rv = fd >= 0 && set_access(fd, uid, gid, mode) ? directory_sync(path_parent(path), err)
                                                        : path_error(err, "create", path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    (void)close_keeping_errno(fd, true);
     act_as(&root_account);
     return rv;
 }
@@ -225,9 +223,7 @@ int file_get_as(const struct account *user, const char *path, const char **ret_t
     int rv = text != NULL      ? ERR_OK
              : errno == ENOENT ? error_set(err, ERR_NOT_FOUND, "%s does not exist", path)
                                : path_error(err, "read", path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    (void)close_keeping_errno(fd, true);
     *ret_text = text == NULL ? "" : text;
     return rv;
 }
