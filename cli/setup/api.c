@@ -128,19 +128,6 @@ void api_relieve(struct cli *cli, const char *name)
     }
 }
 
-json_t *find_named(const json_t *answer, const char *list, const char *name)
-{
-    json_t *item;
-    size_t i;
-    json_array_foreach(json_object_get(answer, list), i, item)
-    {
-        if (strcmp(text_of(item, "name"), name) == 0) {
-            return item;
-        }
-    }
-    return NULL;
-}
-
 const char *cluster_target(const struct setup *setup, const char *rest)
 {
     return text_printf("/v1/clusters/%s%s", setup->bundle.cluster, rest);

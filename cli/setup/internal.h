@@ -77,8 +77,6 @@ int api_ask(struct cli *cli, const char *target, const char *body, json_t **ret_
 int api_read(struct cli *cli, const char *target, json_t **ret_json, struct error *err);
 /* Hands the leadership on if the controller @name has it: the leader of two cannot be removed. */
 void api_relieve(struct cli *cli, const char *name);
-/* The object called @name in the array @list of @answer; NULL if there is none. */
-json_t *find_named(const json_t *answer, const char *list, const char *name);
 /* "/v1/clusters/NAME", and @rest. */
 const char *cluster_target(const struct setup *setup, const char *rest);
 /* Sets its address in @setup. @ret_cluster is NULL if the first host has left the adoption to the first standby. */

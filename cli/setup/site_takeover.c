@@ -231,24 +231,12 @@ static bool plan_stamps(struct setup *setup)
     return true;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 static int run_stamps(struct setup *setup, struct error *err)
 {
-    json_t *servers = json_object_get(decisions(setup), "servers"), *server;
-    const char **names = keep_memory(calloc(json_object_size(servers) + 1, sizeof *names)), *name;
-    size_t n = 0;
+    json_t *servers = json_object_get(decisions(setup), "servers");
     int rv = ERR_OK;
-    json_object_foreach(servers, name, server)
-    {
-        names[n++] = name;
-    }
-    qsort(names, n, sizeof *names, compare_names);
-    for (size_t i = 0; rv == ERR_OK && i < n; i++) {
-        rv = succession_claim(setup, json_object_get(servers, names[i]), decided(setup, "former"),
+    for (const char **name = text_sort_keys(servers); rv == ERR_OK && *name != NULL; name++) {
+        rv = succession_claim(setup, json_object_get(servers, *name), decided(setup, "former"),
                               decided(setup, "group"), err);
     }
     return rv;

@@ -33,7 +33,7 @@ json_t *login_read_users(const char *text)
         const char *name = *rest == '"' ? read_field(&rest) : NULL;
         const char *secret = name != NULL ? read_field(&rest) : NULL;
         if (secret != NULL) {
-            (void)json_object_set_new_nocheck(users, name, json_string_nocheck(secret));
+            put_text(users, name, secret);
         }
     }
     return users;

@@ -23,11 +23,6 @@ static const char *read_line(const char *raw, const char **section, const char *
     return text_trim(text_printf("%.*s", (int)(equals - line), line));
 }
 
-static void put(json_t *object, const char *key, const char *value)
-{
-    (void)json_object_set_new_nocheck(object, key, json_string_nocheck(value)); /* In any encoding. */
-}
-
 json_t *ini_section(const char *text, const char *section)
 {
     json_t *keys = keep_json(json_object());
@@ -35,7 +30,7 @@ json_t *ini_section(const char *text, const char *section)
     for (char **line = text_split(text, '\n'); *line != NULL; line++) {
         const char *key = read_line(*line, &current, &value);
         if (key != NULL && strcmp(current, section) == 0) {
-            put(keys, key, value);
+            put_text(keys, key, value);
         }
     }
     return keys;
@@ -223,16 +218,17 @@ json_t *pools_missing(json_t *entries, const char *const *databases, json_t *res
     const char *wildcard = json_string_value(json_object_get(entries, "*")), *name;
     for (; wildcard != NULL && *databases != NULL; databases++) {
         if (is_free(*databases, all, reserved)) {
-            put(missing, *databases, wildcard);
-            put(all, *databases, wildcard);
+            put_text(missing, *databases, wildcard);
+            put_text(all, *databases, wildcard);
         }
     }
     json_object_foreach(all, name, value)
     {
         const char *entry = json_string_value(value), *reader = text_printf("%s" READ_SUFFIX, name);
         if (!entry_is_read_pool(name, entry) && is_free(reader, all, reserved)) {
-            put(missing, reader,
-                entry_option(entry, "dbname") != NULL ? entry : text_printf("%s dbname=%s", entry, name));
+            put_text(missing, reader,
+                     entry_option(entry, "dbname") != NULL ? entry
+                                                           : text_printf("%s dbname=%s", entry, name));
         }
     }
     return missing;

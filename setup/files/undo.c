@@ -253,8 +253,7 @@ json_t *undo_pooler_settings(const char *ini, bool only_edits)
                        (is_list && *other_users(value) == '\0') ||
                        (only_edits && is_own_pooler_setting(key, value));
         if (!is_ours && !json_equal(json, json_object_get(outside, key))) {
-            (void)json_object_set_new_nocheck(kept, key,
-                                              json_string_nocheck(is_list ? other_users(value) : value));
+            put_text(kept, key, is_list ? other_users(value) : value);
         }
     }
     return kept;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/spec.h"
 
@@ -130,6 +131,42 @@ const char *text_list_keys(json_t *object)
         list = text_printf("%s%s%s", list, *list == '\0' ? "" : ", ", key);
     }
     return list;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+const char **text_sort_keys(json_t *object)
+{
+    const char **keys = keep_memory(calloc(json_object_size(object) + 1, sizeof *keys)), *key;
+    json_t *value;
+    size_t n = 0;
+    json_object_foreach(object, key, value)
+    {
+        keys[n++] = key;
+    }
+    qsort(keys, n, sizeof *keys, compare_names);
+    return keys;
+}
+
+void put_text(json_t *object, const char *key, const char *value)
+{
+    (void)json_object_set_new_nocheck(object, key, json_string_nocheck(value));
+}
+
+json_t *find_named(const json_t *parent, const char *list, const char *name)
+{
+    json_t *item;
+    size_t i;
+    json_array_foreach(json_object_get(parent, list), i, item)
+    {
+        if (strcmp(json_text_at(item, "name"), name) == 0) {
+            return item;
+        }
+    }
+    return NULL;
 }
 
 bool text_is_name(const char *text)

@@ -37,6 +37,12 @@ const char *text_replace(const char *text, const char *part, const char *replace
 bool text_lists(const char *list, const char *word);
 /* "a, b" */
 const char *text_list_keys(json_t *object);
+/* In the order of their bytes, and ended by NULL. */
+const char **text_sort_keys(json_t *object);
+/* Sets a member to a text in any encoding. */
+void put_text(json_t *object, const char *key, const char *value);
+/* The object called @name in the array @list of @parent; NULL if there is none. */
+json_t *find_named(const json_t *parent, const char *list, const char *name);
 /* What may name a node, a controller or a cluster. */
 bool text_is_name(const char *text);
 

@@ -41,11 +41,6 @@ static bool has_added_entries(const struct leave *leave, const char *ini)
     return leave->setup.host.pooler == POOLER_NEW && json_object_size(ini_section(ini, "databases")) > 0;
 }
 
-static void put(json_t *object, const char *key, const char *value)
-{
-    (void)json_object_set_new_nocheck(object, key, json_string_nocheck(value));
-}
-
 /* Their file goes with the routes. Without the agent, only a short timeout lets DROP DATABASE pass. */
 static json_t *keep_limits(json_t *settings, const char *ini)
 {
@@ -55,7 +50,7 @@ static json_t *keep_limits(json_t *settings, const char *ini)
     {
         if (text_lists("max_client_conn,default_pool_size,server_idle_timeout", key) &&
             ini_setting(ini, key, NULL) == NULL) {
-            put(settings, key, strcmp(key, "server_idle_timeout") == 0 ? "3" : json_string_value(value));
+            put_text(settings, key, strcmp(key, "server_idle_timeout") == 0 ? "3" : json_string_value(value));
         }
     }
     return settings;
@@ -68,7 +63,7 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
     const char *ca = json_string_value(json_object_get(settings, "server_tls_ca_file"));
     if (ca == NULL || starts_with(ca, ETC_DIR "/")) {
         (void)json_object_del(settings, "server_tls_ca_file");
-        put(settings, "server_tls_sslmode", "prefer");
+        put_text(settings, "server_tls_sslmode", "prefer");
     }
     if (starts_with(json_text_at(settings, "client_tls_ca_file"), ETC_DIR "/")) {
         (void)json_object_del(settings, "client_tls_ca_file");
@@ -76,8 +71,8 @@ static int move_certificate(const struct leave *leave, json_t *settings, struct 
     if (certificate == NULL || !starts_with(certificate, ETC_DIR "/")) {
         return ERR_OK;
     }
-    put(settings, "client_tls_cert_file", STANDALONE ".crt");
-    put(settings, "client_tls_key_file", STANDALONE ".key");
+    put_text(settings, "client_tls_cert_file", STANDALONE ".crt");
+    put_text(settings, "client_tls_key_file", STANDALONE ".key");
     return leave_copy_certificate(leave, STANDALONE, err);
 }
 
@@ -148,10 +143,10 @@ static json_t *find_changed_entries(const struct leave *leave, const char *resto
                            : strcmp(entry_reroute(original, "", 0), entry_reroute(route, "", 0)) == 0 &&
                                  leads_to_primary(leave, restored, name, route);
         if (!is_back) {
-            put(changed, name,
-                leave->outcome == OUTCOME_ALONE
-                    ? entry_reroute(route, find_local_host(setup), setup->host.port)
-                    : route);
+            put_text(changed, name,
+                     leave->outcome == OUTCOME_ALONE
+                         ? entry_reroute(route, find_local_host(setup), setup->host.port)
+                         : route);
         }
     }
     return changed;
@@ -169,7 +164,7 @@ static int restore_ini(const struct leave *leave, const char *ini, struct error 
         rv = admit(&leave->setup, find_local_host(&leave->setup), err);
     } else if (json_object_size(entries) > 0 && ini_setting(restored, "server_tls_sslmode", NULL) == NULL) {
         /* The primary admits this host only with TLS, which PgBouncer before 1.20 does not try by default. */
-        put(settings, "server_tls_sslmode", ini_setting(ini, "server_tls_sslmode", "prefer"));
+        put_text(settings, "server_tls_sslmode", ini_setting(ini, "server_tls_sslmode", "prefer"));
     }
     return rv == ERR_OK
                ? file_edit(POOLER_INI,
@@ -185,12 +180,12 @@ static int write_standalone_ini(const struct leave *leave, const char *ini, stru
     const char *host = find_local_host(setup), *name;
     json_t *routes = ini_section(file_text(POOLER_ROUTES), "databases"), *entries = keep_json(json_object()),
            *value;
-    put(entries, "*", entry_reroute("", host, setup->host.port));
+    put_text(entries, "*", entry_reroute("", host, setup->host.port));
     json_object_foreach(routes, name, value)
     {
         if (*name != '\'' ||
             (name[1] != '\0' && name[strlen(name) - 1] == '\'')) { /* Else it holds an =, and * serves it. */
-            put(entries, name, entry_reroute(json_string_value(value), host, setup->host.port));
+            put_text(entries, name, entry_reroute(json_string_value(value), host, setup->host.port));
         }
     }
     json_t *settings = keep_limits(undo_pooler_settings(ini, false), ini);

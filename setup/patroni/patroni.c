@@ -67,11 +67,7 @@ static int read_server(const struct setup *setup, struct remains *remains, struc
     source->hba = file_text_as(&setup->postgres, setup->host.hba_file);
     source->ident = file_text_as(&setup->postgres, setup->host.ident_file);
     struct session session = session_open(setup, "postgres", err);
-    for (const char **pair = session_column(&session, LAST_VALUES_SQL); *pair != NULL; pair++) {
-        size_t length = strcspn(*pair, "=");
-        (void)json_object_set_new(source->settings, text_printf("%.*s", (int)length, *pair),
-                                  json_string(*pair + length + ((*pair)[length] == '=')));
-    }
+    (void)json_object_update(source->settings, read_pairs(session_column(&session, LAST_VALUES_SQL)));
     for (const char **name = session_column(&session, FAILOVER_SLOTS_SQL); *name != NULL; name++) {
         (void)json_object_set_new(remains->failover_slots, *name, json_true());
     }

@@ -196,29 +196,17 @@ static void add_names(const char *root, const char *below, const char *suffix, j
     }
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
-}
-
 static const char *read_whole(const char *root, const char *name)
 {
-    const char *template = text_printf("%.*s@.service", (int)strcspn(name, "@"), name), *key;
+    const char *template = text_printf("%.*s@.service", (int)strcspn(name, "@"), name);
     const char *text = read_first(root, name);
-    json_t *drop_ins = keep_json(json_object()), *value;
-    size_t n = 0;
+    json_t *drop_ins = keep_json(json_object());
     if (strchr(name, '@') != NULL) {
         text = *text != '\0' ? text : read_first(root, template);
         add_names(root, text_printf("%s.d", template), ".conf", drop_ins);
     }
     add_names(root, text_printf("%s.d", name), ".conf", drop_ins);
-    const char **sorted = keep_memory(calloc(json_object_size(drop_ins) + 1, sizeof *sorted));
-    json_object_foreach(drop_ins, key, value)
-    {
-        sorted[n++] = key;
-    }
-    qsort(sorted, n, sizeof *sorted, compare_names);
-    for (; *sorted != NULL; sorted++) {
+    for (const char **sorted = text_sort_keys(drop_ins); *sorted != NULL; sorted++) {
         text = text_printf("%s\n%s", text,
                            read_first(root, text_printf("%s/%s", json_text_at(drop_ins, *sorted), *sorted)));
     }

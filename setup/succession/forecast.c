@@ -15,19 +15,6 @@ static bool is_primary(const json_t *server)
     return json_is_true(json_object_get(server, "is_primary"));
 }
 
-static const json_t *find_node(const json_t *parent, const char *name)
-{
-    const json_t *node;
-    size_t i;
-    json_array_foreach(json_object_get(parent, "nodes"), i, node)
-    {
-        if (says(node, "name", name)) {
-            return node;
-        }
-    }
-    return NULL;
-}
-
 static void doubt(struct forecast *forecast, const char *text)
 {
     (void)json_array_append_new(forecast->doubts, json_string(text));
@@ -48,7 +35,7 @@ static bool is_ahead(const json_t *server, const json_t *other)
 /* Unless it has been given a new role since, a node that awaits a clone may be on an abandoned timeline. */
 static bool is_quarantined(const json_t *cluster, const json_t *server)
 {
-    return says(find_node(cluster, json_text_at(server, "name")), "duty", "reclone") &&
+    return says(find_named(cluster, "nodes", json_text_at(server, "name")), "duty", "reclone") &&
            json_count_at(server, "epoch") <= json_count_at(cluster, "epoch");
 }
 
@@ -71,12 +58,13 @@ static const json_t *find_best(const json_t *cluster, json_t *servers)
 static bool has_weak_rule(const json_t *cluster)
 {
     const json_t *rule = json_object_get(cluster, "rule"), *name;
-    const char *site = json_text_at(find_node(cluster, json_text_at(cluster, "primary")), "site");
+    const char *site = json_text_at(find_named(cluster, "nodes", json_text_at(cluster, "primary")), "site");
     bool is_weak = json_count_at(rule, "acks") == 0 || json_count_at(rule, "in_force") != 1;
     size_t i;
     json_array_foreach(json_object_get(rule, "names"), i, name)
     {
-        is_weak |= !json_is_string(name) || says(find_node(cluster, json_string_value(name)), "site", site);
+        is_weak |= !json_is_string(name) ||
+                   says(find_named(cluster, "nodes", json_string_value(name)), "site", site);
     }
     return is_weak;
 }
@@ -91,7 +79,7 @@ static void judge_silent(struct forecast *forecast, const json_t *cluster, const
     json_array_foreach(json_object_get(cluster, "nodes"), i, node)
     {
         const char *name = json_text_at(node, "name");
-        const json_t *specified = find_node(spec, name);
+        const json_t *specified = find_named(spec, "nodes", name);
         bool is_bystander = says(specified, "sync", "false") && says(specified, "promote", "never") &&
                             !says(cluster, "primary", name);
         if (json_object_get(servers, name) == NULL && !is_bystander) {
@@ -127,7 +115,7 @@ static bool judge_servers(struct forecast *forecast, const json_t *cluster, cons
     const char *name;
     json_object_foreach(servers, name, server)
     {
-        const json_t *node = find_node(cluster, name);
+        const json_t *node = find_named(cluster, "nodes", name);
         bool is_sound = false;
         is_outdated |= json_count_at(server, "epoch") > epoch;
         if (is_primary(server) != says(cluster, "primary", name)) {
@@ -139,7 +127,8 @@ static bool judge_servers(struct forecast *forecast, const json_t *cluster, cons
             is_sound = true;
         }
         has_candidate |= is_sound && !json_is_true(json_object_get(node, "drained")) &&
-                         !says(node, "role", "fenced") && !says(find_node(spec, name), "promote", "never");
+                         !says(node, "role", "fenced") &&
+                         !says(find_named(spec, "nodes", name), "promote", "never");
     }
     if (is_outdated) {
         doubt(forecast, "A failover has begun whose end this controller has not heard of.");
