@@ -80,21 +80,15 @@ int setup_load(struct setup *setup, struct error *err)
 
 int setup_save(const struct setup *setup, struct error *err)
 {
-    json_t *state = keep_json(
-        json_pack("{s:o, s:b, s:s, s:b, s:b, s:b, s:O*, s:O*, s:O, s:O}", "host",
-                  json_pack(LAYOUT, MEMBERS(setup->host.)), "is_witness", setup->host.is_witness, "site",
-                  setup->host.site, "needs_admission", setup->host.needs_admission, "commits_elsewhere",
-                  setup->host.commits_elsewhere, "keeps_local_pools", setup->host.keeps_local_pools, "former",
-                  setup->host.former, "imported", setup->host.imported, "done", setup->done, "bundle",
-                  bundle_encode(&setup->bundle)));
+    json_t *state = keep_json(json_pack(
+        "{s:o, s:b, s:s, s:b, s:b, s:b, s:O*, s:O*, s:O, s:O, s:O*, s:O*}", "host",
+        json_pack(LAYOUT, MEMBERS(setup->host.)), "is_witness", setup->host.is_witness, "site",
+        setup->host.site, "needs_admission", setup->host.needs_admission, "commits_elsewhere",
+        setup->host.commits_elsewhere, "keeps_local_pools", setup->host.keeps_local_pools, "former",
+        setup->host.former, "imported", setup->host.imported, "done", setup->done, "bundle",
+        bundle_encode(&setup->bundle), "carried", setup->host.carried, "patroni", setup->host.patroni));
     if (state == NULL) {
         return error_set(err, ERR_INVALID, "a path or a setting of PostgreSQL is not valid UTF-8");
-    }
-    if (setup->host.carried != NULL) {
-        (void)json_object_set(state, "carried", setup->host.carried);
-    }
-    if (setup->host.patroni != NULL) {
-        (void)json_object_set(state, "patroni", setup->host.patroni);
     }
     int rv = path_exists(STATE_FILE) ? ERR_OK : directory_make(ETC_DIR, 0, 0, 0755, err);
     return rv == ERR_OK

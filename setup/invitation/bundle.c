@@ -149,13 +149,8 @@ json_t *bundle_encode(const struct bundle *bundle)
     if (json_object_size(bundle->declared) > 0) {
         (void)json_object_set(json, "declared", bundle->declared);
     }
-    if (bundle->vip != NULL) {
-        (void)json_object_set_new(json, "vip", json_string(bundle->vip));
-    }
-    if (bundle->clients != NULL) {
-        (void)json_object_set_new(json, "clients", json_string(bundle->clients));
-        (void)json_object_set_new(json, "direct_method", json_string(bundle->direct_method));
-    }
+    (void)json_object_update_new(json, json_pack("{s:s*, s:s*, s:s*}", "vip", bundle->vip, "clients",
+                                                 bundle->clients, "direct_method", bundle->direct_method));
     if (bundle->acks > 1) {
         (void)json_object_set_new(json, "acks", json_integer(bundle->acks));
     }
