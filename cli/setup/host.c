@@ -518,18 +518,16 @@ int run_setup(struct cli *cli, bool is_init)
                  TOKEN_PORT);
     }
     json_t *answer = plan_describe(&setup);
-    if (cli->output == OUTPUT_TEXT && json_array_size(setup.plan) + json_array_size(setup.warnings) > 0) {
-        plan_show(&setup, setup.host.is_witness || setup_has_done(&setup, restart_step.name)
-                              ? NULL
-                              : "Each file that is changed is kept as FILE.before-pgregent.");
-    }
+    plan_show(cli, &setup,
+              setup.host.is_witness || setup_has_done(&setup, restart_step.name)
+                  ? NULL
+                  : "Each file that is changed is kept as FILE.before-pgregent.");
     if (!has_work || cli->options[OPTION_DRY_RUN] != NULL) {
-        if (!print_answer(cli, answer)) {
-            say("%s\n", has_work ? "nothing was changed (--dry-run)"
-                                 : text_printf("this host is already %s %s of cluster %s; nothing to do",
-                                               host_title(&setup), setup.bundle.name, setup.bundle.cluster));
-        }
-        return EXIT_DONE;
+        return plan_report(cli, answer,
+                           has_work
+                               ? DRY_RUN_TEXT
+                               : text_printf("this host is already %s %s of cluster %s; nothing to do",
+                                             host_title(&setup), setup.bundle.name, setup.bundle.cluster));
     }
     exit_code = json_array_size(setup.plan) > 0 ? plan_confirm(cli) : EXIT_DONE;
     if (exit_code == EXIT_DONE && (plan_run(&setup, steps, ends, STEPS_NR, &err) != ERR_OK ||

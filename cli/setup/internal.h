@@ -46,11 +46,14 @@ int container_serve(struct cli *cli, const struct container *container);
 
 /* "node" or "witness" */
 const char *host_title(const struct setup *setup);
-/* @remark, which may be NULL, stands between the steps and the warnings. */
-void plan_show(const struct setup *setup, const char *remark);
+/* Only in text output. @remark, which may be NULL, stands between the steps and the warnings. */
+void plan_show(const struct cli *cli, const struct setup *setup, const char *remark);
 void plan_show_warnings(const struct setup *setup, size_t first);
 /* The answer in JSON. It shares the plan and the warnings with @setup. */
 json_t *plan_describe(const struct setup *setup);
+/* Ends the command with @answer in JSON, or with the line @text. Returns EXIT_DONE. */
+int plan_report(const struct cli *cli, json_t *answer, const char *text);
+#define DRY_RUN_TEXT "nothing was changed (--dry-run)"
 /* EXIT_DONE, or another code after a message. */
 int plan_confirm(const struct cli *cli);
 /* @number counts the lines of the plan from 1. */

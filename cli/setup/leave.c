@@ -461,11 +461,9 @@ static int report_nothing(const struct cli *cli, const struct error *why)
                            PROBLEM(why->reason_code, why->subject, why->message, why->detail,
                                    .hint = "To undo a set-up by hand, see docs/without-pgregent.md."));
     }
-    if (!print_answer(cli, keep_json(json_pack("{s:n, s:n, s:[], s:[], s:[], s:b}", "cluster", "node", "plan",
-                                               "warnings", "problems", "applied", 0)))) {
-        say("this host is not set up; nothing to do\n");
-    }
-    return EXIT_DONE;
+    json_t *answer = keep_json(json_pack("{s:n, s:n, s:[], s:[], s:[], s:b}", "cluster", "node", "plan",
+                                         "warnings", "problems", "applied", 0));
+    return plan_report(cli, answer, "this host is not set up; nothing to do");
 }
 
 static int prepare(struct cli *cli, struct leave *leave, struct survey *survey, bool *ret_is_begun,
@@ -509,14 +507,9 @@ int run_leave(struct cli *cli)
     }
     json_t *answer = plan_describe(setup);
     size_t n_warned = json_array_size(setup->warnings);
-    if (cli->output == OUTPUT_TEXT) {
-        plan_show(setup, "No data is deleted.");
-    }
+    plan_show(cli, setup, "No data is deleted.");
     if (cli->options[OPTION_DRY_RUN] != NULL) {
-        if (!print_answer(cli, answer)) {
-            say("nothing was changed (--dry-run)\n");
-        }
-        return EXIT_DONE;
+        return plan_report(cli, answer, DRY_RUN_TEXT);
     }
     exit_code = plan_confirm(cli);
     if (exit_code != EXIT_DONE) {

@@ -16,10 +16,13 @@ void plan_show_warnings(const struct setup *setup, size_t first)
     }
 }
 
-void plan_show(const struct setup *setup, const char *remark)
+void plan_show(const struct cli *cli, const struct setup *setup, const char *remark)
 {
     const json_t *line;
     size_t i;
+    if (cli->output != OUTPUT_TEXT || json_array_size(setup->plan) + json_array_size(setup->warnings) == 0) {
+        return;
+    }
     say("Plan for %s %s of cluster %s, at %s%s%s:\n", host_title(setup), setup->bundle.name,
         setup->bundle.cluster, setup->bundle.address, *setup->host.site == '\0' ? "" : " in site ",
         setup->host.site);
@@ -43,6 +46,14 @@ json_t *plan_describe(const struct setup *setup)
     return keep_json(json_pack("{s:s, s:s, s:O, s:O, s:O, s:b}", "cluster", setup->bundle.cluster, "node",
                                setup->bundle.name, "plan", setup->plan, "warnings", setup->warnings,
                                "problems", setup->problems, "applied", 0));
+}
+
+int plan_report(const struct cli *cli, json_t *answer, const char *text)
+{
+    if (!print_answer(cli, answer)) {
+        say("%s\n", text);
+    }
+    return EXIT_DONE;
 }
 
 int plan_confirm(const struct cli *cli)

@@ -135,24 +135,20 @@ static int regroup(struct cli *cli, struct setup *setup)
         ends[i] = applies && plan_step(setup, steps[i]) ? (int)json_array_size(setup->plan) : -1;
     }
     json_t *answer = plan_describe(setup);
-    if (cli->output == OUTPUT_TEXT) {
-        plan_show(setup, NULL);
+    plan_show(cli, setup, NULL);
+    if (cli->options[OPTION_DRY_RUN] != NULL) {
+        return plan_report(cli, answer, DRY_RUN_TEXT);
     }
-    bool is_trial = cli->options[OPTION_DRY_RUN] != NULL;
-    int exit_code = is_trial ? EXIT_DONE : plan_confirm(cli);
+    int exit_code = plan_confirm(cli);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
-    if (!is_trial && run_steps(cli, setup, ends, &err) != ERR_OK) {
+    if (run_steps(cli, setup, ends, &err) != ERR_OK) {
         return setup_complain_midway(&err, "join");
     }
-    (void)json_object_set_new(answer, "applied", json_boolean(!is_trial));
-    if (!print_answer(cli, answer)) {
-        say("%s\n", is_trial
-                        ? "nothing was changed (--dry-run)"
-                        : text_printf("%s has joined the controllers that took over", setup->bundle.name));
-    }
-    return EXIT_DONE;
+    (void)json_object_set_new(answer, "applied", json_true());
+    return plan_report(cli, answer,
+                       text_printf("%s has joined the controllers that took over", setup->bundle.name));
 }
 
 int run_join(struct cli *cli)

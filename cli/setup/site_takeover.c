@@ -337,6 +337,7 @@ static int run_failover_step(struct setup *setup, struct error *err)
     const struct cli *cli = setup->data;
     const uint64_t start_ms = clock_now_ms(), patience_ms = has_doubts(setup) ? PROOF_MS : SURPRISE_MS;
     bool may_force = cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL;
+    use_controller(setup->data, own_endpoint(setup)); /* The certificates have changed. */
     for (;;) {
         json_t *cluster;
         int rv = api_read(setup->data, cluster_target(setup, ""), &cluster, err);
@@ -360,16 +361,17 @@ static int run_failover_step(struct setup *setup, struct error *err)
     }
 }
 
-static const struct step steps[] = {{TAKEOVER_KEY ".stamps", plan_stamps, run_stamps, false},
-                                    {TAKEOVER_KEY ".identity", plan_identity, run_identity, false},
-                                    {TAKEOVER_KEY ".group", plan_group, run_group, false},
-                                    {TAKEOVER_KEY ".failover", plan_failover, run_failover_step, true}};
+static const struct step *const steps[] = {
+    &(const struct step){TAKEOVER_KEY ".stamps", plan_stamps, run_stamps, false},
+    &(const struct step){TAKEOVER_KEY ".identity", plan_identity, run_identity, false},
+    &(const struct step){TAKEOVER_KEY ".group", plan_group, run_group, false},
+    &(const struct step){TAKEOVER_KEY ".failover", plan_failover, run_failover_step, true}};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 void site_takeover_forget(struct setup *setup)
 {
     for (size_t i = 0; i < STEPS_NR; i++) {
-        (void)json_object_del(setup->done, steps[i].name);
+        (void)json_object_del(setup->done, steps[i]->name);
     }
     (void)json_object_del(setup->done, TAKEOVER_KEY);
 }
@@ -479,7 +481,7 @@ static int prepare(struct cli *cli, struct setup *setup, struct error *err)
         return rv;
     }
     use_controller(cli, own_endpoint(setup));
-    rv = setup_has_done(setup, steps[0].name) ? ERR_OK : survey(cli, setup, err);
+    rv = setup_has_done(setup, steps[0]->name) ? ERR_OK : survey(cli, setup, err);
     const char *to = cli->options[OPTION_TO];
     if (rv == ERR_OK && to != NULL &&
         json_object_get(json_object_get(decisions(setup), "servers"), to) == NULL) {
@@ -488,24 +490,12 @@ static int prepare(struct cli *cli, struct setup *setup, struct error *err)
     return rv;
 }
 
-static int run_steps(struct cli *cli, struct setup *setup, const bool is_due[STEPS_NR], struct error *err)
-{
-    int rv = setup_save(setup, err);
-    for (size_t i = 0, n = 0; i < STEPS_NR && rv == ERR_OK; i++) {
-        if (is_due[i]) {
-            plan_show_progress(setup, ++n);
-            use_controller(cli, own_endpoint(setup)); /* The certificates change on the way. */
-            rv = setup_run_step(setup, &steps[i], err);
-        }
-    }
-    return rv;
-}
-
 int run_site_takeover(struct cli *cli)
 {
     struct setup setup;
     struct error err = {0};
-    bool is_due[STEPS_NR], accepts_loss = cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL;
+    int ends[STEPS_NR];
+    bool accepts_loss = cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL;
     uint64_t lifetime_ms;
     if (cli->options[OPTION_TO] != NULL && !accepts_loss) {
         return complain(EXIT_USAGE, "--to needs --accept-data-loss");
@@ -521,19 +511,16 @@ int run_site_takeover(struct cli *cli)
         return setup_complain(&err);
     }
     for (size_t i = 0; i < STEPS_NR; i++) {
-        is_due[i] = plan_step(&setup, &steps[i]);
+        ends[i] = plan_step(&setup, steps[i]) ? (int)json_array_size(setup.plan) : -1;
     }
     plan_add(&setup, "Print a token, with which each other host has to run \"pgregent join\".");
     json_t *answer = describe(&setup);
     if (cli->output == OUTPUT_TEXT) {
         show_forecast(&setup);
-        plan_show(&setup, NULL);
     }
+    plan_show(cli, &setup, NULL);
     if (cli->options[OPTION_DRY_RUN] != NULL) {
-        if (!print_answer(cli, answer)) {
-            say("nothing was changed (--dry-run)\n");
-        }
-        return EXIT_DONE;
+        return plan_report(cli, answer, DRY_RUN_TEXT);
     }
     if (has_doubts(&setup) && !accepts_loss) {
         return complain_of(EXIT_REFUSED,
@@ -541,7 +528,7 @@ int run_site_takeover(struct cli *cli)
                                    .hint = "Bring the other site back, or pass --accept-data-loss."));
     }
     exit_code = plan_confirm(cli);
-    if (exit_code == EXIT_DONE && (run_steps(cli, &setup, is_due, &err) != ERR_OK ||
+    if (exit_code == EXIT_DONE && (plan_run(&setup, steps, ends, STEPS_NR, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
         exit_code = strcmp(err.reason_code, REASON_TAKEN_OVER) == 0
                         ? setup_complain(&err)
