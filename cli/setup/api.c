@@ -162,6 +162,18 @@ const char *endpoints_of(const json_t *group)
     return list;
 }
 
+const char *known_endpoints(const struct cli *cli, const struct setup *setup)
+{
+    const char *list = "";
+    for (unsigned i = 0; i < cli->n_endpoints; i++) {
+        list = text_printf("%s%s,", list, cli->endpoints[i]);
+    }
+    for (char **it = text_split(setup->bundle.endpoints, ','); *it != NULL; it++) {
+        list = text_lists(list, *it) ? list : text_printf("%s%s,", list, *it);
+    }
+    return list;
+}
+
 /* A host whose PgBouncer cannot be listed still joins: its hook does not need the frontend. */
 static bool has_room_for_frontend(struct cli *cli, const char *spec)
 {

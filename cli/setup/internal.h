@@ -88,6 +88,8 @@ int find_primary(struct cli *cli, struct setup *setup, json_t **ret_cluster, str
 int require_ca(struct error *err);
 /* The API addresses in an answer of /v1/controllers, separated by commas. */
 const char *endpoints_of(const json_t *group);
+/* Those of cli.yaml or the command line, which may be newer, and then those that the set-up has saved. */
+const char *known_endpoints(const struct cli *cli, const struct setup *setup);
 
 /* Pauses. false: @limit_ms have passed since @start_ms. */
 bool pause_within(uint64_t start_ms, uint64_t limit_ms);

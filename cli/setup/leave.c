@@ -31,16 +31,6 @@ struct survey {
 
 /* --- What the controllers say */
 
-/* The saved list is that of the last `init` or `join`. The command line's may be newer. */
-static const char *known_endpoints(const struct cli *cli, const struct setup *setup)
-{
-    const char *list = setup->bundle.endpoints;
-    for (unsigned i = 0; i < cli->n_endpoints; i++) {
-        list = text_lists(list, cli->endpoints[i]) ? list : text_printf("%s,%s", cli->endpoints[i], list);
-    }
-    return list;
-}
-
 /* Even a controller without a leader knows who the others were. */
 static int ask_group(struct cli *cli, struct setup *setup, struct survey *survey)
 {

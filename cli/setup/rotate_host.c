@@ -38,19 +38,6 @@ static int read_revocations(struct cli *cli, struct error *err)
     return ERR_OK;
 }
 
-/* Those of cli.yaml or the command line, and those that the set-up has saved. */
-static const char *list_endpoints(const struct cli *cli, const struct setup *setup)
-{
-    const char *list = "";
-    for (unsigned i = 0; i < cli->n_endpoints; i++) {
-        list = text_printf("%s%s,", list, cli->endpoints[i]);
-    }
-    for (char **it = text_split(setup->bundle.endpoints, ','); *it != NULL; it++) {
-        list = text_lists(list, *it) ? list : text_printf("%s%s,", list, *it);
-    }
-    return list;
-}
-
 int rotation_connect(struct rotation *rotation, const struct setup *setup, struct error *err)
 {
     static const char *const no_protocols[] = {NULL};
@@ -67,7 +54,7 @@ int rotation_connect(struct rotation *rotation, const struct setup *setup, struc
     if (rv != ERR_OK) {
         return rv;
     }
-    api_use(rotation->cli, list_endpoints(rotation->cli, setup), CA_DIR "/ca.crt", paths[0], paths[1]);
+    api_use(rotation->cli, known_endpoints(rotation->cli, setup), CA_DIR "/ca.crt", paths[0], paths[1]);
     validity_admit_expired_peers(); /* Not in the API's answers, which come through libcurl. */
     rv = agent_call_load_certificates(CA_DIR "/ca.crt", paths[2], paths[3], err);
     return rv == ERR_OK
