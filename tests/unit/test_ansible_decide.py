@@ -3,7 +3,10 @@
 import itertools
 import pathlib
 import runpy
+import sys
+import tempfile
 import unittest
+from unittest import mock
 
 ROLE = pathlib.Path(__file__).resolve().parents[2] / "packaging/ansible/roles/pgregent"
 decide = runpy.run_path(str(ROLE / "filter_plugins/pgregent_decide.py"))["decide"]
@@ -70,6 +73,31 @@ class Decide(unittest.TestCase):
         self.assert_refused(plan(FOUNDER, {**MEMBER, "cluster": "orders"}), "b is in cluster orders")
         self.assert_refused(plan(FOUNDER, MEMBER, {**FOUNDER, "ca": "2"}, NEW, playing="d"), "a, b; c")
         self.assert_refused(plan(NEW, BY_HAND), "b was set up without")
+
+
+class Survey(unittest.TestCase):
+    CLONE = "---\n# From the backup.\nclone:\n  command:\n  - pgbackrest\n  - restore\n"
+
+    def state_with(self, files):
+        with mock.patch.dict(sys.modules, {"ansible.module_utils.basic": mock.Mock()}):
+            survey = runpy.run_path(str(ROLE / "library/pgregent_info.py"))["survey"]
+        with tempfile.TemporaryDirectory() as etc, mock.patch.dict(survey.__globals__, ETC=pathlib.Path(etc)):
+            for name, text in files.items():
+                pathlib.Path(etc, name).write_text(text, encoding="utf-8")
+            return survey()["state"]
+
+    def test_host_with_only_the_section_clone_is_new(self):
+        for text in self.CLONE, '"clone": {max_rate: 50MB}\n':
+            self.assertEqual(self.state_with({"agent.yaml": text}), "new")
+
+    def test_any_other_configuration_is_a_set_up_by_hand(self):
+        for files in [{"agent.yaml": self.CLONE + "node: db1\n"}, {"agent.yaml": "{clone: {}, node: db1}\n"},
+                      {"agent.yaml": ""}, {"agent.yaml": self.CLONE, "pgregent.yaml": ""}]:
+            self.assertEqual(self.state_with(files), "by_hand")
+
+    def test_interrupted_join_is_unfinished(self):
+        setup = '{"done": {}, "bundle": {"cluster": "main"}, "host": {"is_founder": false}}'
+        self.assertEqual(self.state_with({"agent.yaml": "node: db2\n", "setup.json": setup}), "unfinished")
 
 
 if __name__ == "__main__":

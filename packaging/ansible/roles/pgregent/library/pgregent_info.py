@@ -3,15 +3,23 @@
 import hashlib
 import json
 import pathlib
+import re
 
 from ansible.module_utils.basic import AnsibleModule
 
 ETC = pathlib.Path("/etc/pgregent")
 
 
+def has_only_clone(path: pathlib.Path) -> bool:
+    """An operator may write that section of agent.yaml before the set-up. The host need not have PyYAML."""
+    keys = re.findall(rb"^(?!---)[^\s#][^:\n]*", path.read_bytes(), re.MULTILINE)
+    return [key.strip(b"\"' ") for key in keys] == [b"clone"]
+
+
 def survey() -> dict:
     if not (ETC / "setup.json").exists():
-        is_used = any((ETC / name).exists() for name in ("pgregent.yaml", "agent.yaml"))
+        agent = ETC / "agent.yaml"
+        is_used = (ETC / "pgregent.yaml").exists() or (agent.exists() and not has_only_clone(agent))
         return {"state": "by_hand" if is_used else "new"}
     setup = json.loads((ETC / "setup.json").read_text(encoding="utf-8"))
     ca = ETC / "tls/ca.crt"
