@@ -108,13 +108,3 @@ void asker_ask_local(struct asker *asker, const struct agent_config *config, con
     }
     asker_ask(asker, &target, sql, cb);
 }
-
-/* PgBouncer admits its own system user without a password, under the name pgbouncer. */
-void asker_ask_console(struct asker *asker, const struct agent_config *config, const char *command,
-                       asker_cb cb)
-{
-    char directory[PATH_SIZE_MAX];
-    struct pg_target target = {.host = directory, .dsn = "user=pgbouncer dbname=pgbouncer"};
-    (void)socket_path_parse(config->pooler_socket, directory, &target.port);
-    asker_ask(asker, &target, command, cb);
-}

@@ -34,10 +34,6 @@ void asker_ask_more(struct asker *asker, const char *sql, asker_cb cb);
 void asker_ask_local(struct asker *asker, const struct agent_config *config, const char *database,
                      const char *sql, asker_cb cb);
 
-/* The same at the console of this host's PgBouncer. */
-void asker_ask_console(struct asker *asker, const struct agent_config *config, const char *command,
-                       asker_cb cb);
-
 /* Not while a statement is under way. */
 void asker_hang_up(struct asker *asker);
 

@@ -13,6 +13,9 @@
 #define REFRESH_TAKEN_FILE "pooler-refreshing"
 #define REFRESH_RENEWS     "renew"
 
+/* The pgbouncer hook's own files, beside the routes. */
+#define HOOK_STATE_PATH(config, name) TEXT("%s.%s." name, (config)->pooler_routes, (config)->cluster)
+
 /* The kernel names the process even if that hangs. 0: none listens. */
 pid_t pooler_find_process(const struct agent_config *config);
 

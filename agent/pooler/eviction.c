@@ -4,13 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/asker.h"
 #include "agent/local_pooler.h"
+#include "agent/pooler/console.h"
 #include "agent/pooler/pooler_sockets.h"
 #include "base/pg_blocking.h"
 #include "cluster/probe_role.h"
-
-enum { TIMEOUT_MS = 2500 };
 
 static struct {
     const struct agent *agent;
@@ -18,8 +16,6 @@ static struct {
     /* As keys: "user NAME" and "database NAME" until the next look, and from then on each of their clients. */
     json_t *marked;
     json_t *commands;
-    struct asker console;
-    char command[48];
     bool is_busy;
 } eviction;
 
@@ -65,10 +61,9 @@ static void send_next(const PGresult *result, const struct error *err)
     (void)result;
     eviction.is_busy = n > 0 && err == NULL;
     if (eviction.is_busy) {
-        (void)text_format(eviction.command, sizeof eviction.command, "%s",
-                          json_string_value(json_array_get(eviction.commands, n - 1)));
+        const char *command = PHRASE("%s", json_string_value(json_array_get(eviction.commands, n - 1)));
         (void)json_array_remove(eviction.commands, n - 1);
-        asker_ask_console(&eviction.console, &eviction.agent->config, eviction.command, send_next);
+        console_ask(command, send_next);
     }
 }
 
@@ -139,7 +134,6 @@ void eviction_tick(const struct agent *agent)
 {
     if (eviction.agent == NULL) {
         eviction.agent = agent;
-        eviction.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
         eviction.commands = json_array();
     }
     if (eviction.is_busy) {
@@ -147,8 +141,6 @@ void eviction_tick(const struct agent *agent)
     }
     eviction.is_busy = json_object_size(eviction.marked) > 0;
     if (eviction.is_busy) {
-        asker_ask_console(&eviction.console, &agent->config, "SHOW CLIENTS", on_clients);
-    } else {
-        asker_hang_up(&eviction.console);
+        console_ask("SHOW CLIENTS", on_clients);
     }
 }

@@ -5,6 +5,8 @@
 
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
+#include "agent/pooler/console.h"
+#include "agent/pooler/debts.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizes.h"
 #include "base/clock.h"
@@ -13,7 +15,6 @@
 #include "base/pg_blocking.h"
 
 enum {
-    TIMEOUT_MS = 2500,
     QUIET_MS = 500, /* Between looks, while the server has room and this host has few clients. */
     BUSY_MS = 100,
     DRAIN_EVERY_MS = 2000,
@@ -23,13 +24,14 @@ enum {
     NEWS_MIN = 3,    /* A change of so many connections is told at once. */
     USES_MAX = 4000, /* Within a report's size. Further pools count as other sessions. */
     COMMANDS_MAX = 8,
+    OWED_MS = 10000, /* A short idle timeout ends this long after the agent has last wanted it. */
 };
 
 #define OVERFULL_IDLE_S 0.05
 
 static struct {
     const struct agent *agent;
-    struct asker console;
+    unsigned session; /* Of the console, at the last look. */
     uv_timer_t timer;
     /* From the last round. */
     json_t *entries;
@@ -44,7 +46,7 @@ static struct {
     json_t *hosts; /* By node: {"heard": MS, "pools": [[clients, waiting, held, is_on_primary]]} */
     long told, n_files;
     double size, idle_s, minimum;
-    uint64_t pause_ms, drained_ms;
+    uint64_t pause_ms, drained_ms, owed_ms;
     char commands[COMMANDS_MAX][96];
     unsigned n_commands, n_sent;
 } sizer;
@@ -124,11 +126,6 @@ static struct pool_plan make_plan(void)
 
 /* --- This host's */
 
-static long number(const PGresult *pools, int row, const char *title)
-{
-    return strtol(pg_cell(pools, row, title), NULL, 10);
-}
-
 /* All zeroes for a pool whose size is the operator's. */
 static struct pool_use read_use(const PGresult *pools, int row)
 {
@@ -138,11 +135,12 @@ static struct pool_use read_use(const PGresult *pools, int row)
         json_is_true(json_object_get(entry, "has_size"))) {
         return (struct pool_use){0};
     }
-    return (struct pool_use){.clients = number(pools, row, "cl_active") + number(pools, row, "cl_waiting"),
-                             .waiting = number(pools, row, "cl_waiting"),
-                             .held = number(pools, row, "sv_active") + number(pools, row, "sv_idle") +
-                                     number(pools, row, "sv_used") + number(pools, row, "sv_tested"),
-                             .is_on_primary = !json_is_false(json_object_get(entry, "is_on_primary"))};
+    return (struct pool_use){
+        .clients = console_number(pools, row, "cl_active") + console_number(pools, row, "cl_waiting"),
+        .waiting = console_number(pools, row, "cl_waiting"),
+        .held = console_number(pools, row, "sv_active") + console_number(pools, row, "sv_idle") +
+                console_number(pools, row, "sv_used") + console_number(pools, row, "sv_tested"),
+        .is_on_primary = !json_is_false(json_object_get(entry, "is_on_primary"))};
 }
 
 /* Returns the number of clients. */
@@ -193,7 +191,7 @@ static bool may_log_in(const PGresult *pools, const char *name, long size)
     for (int row = 0; row < PQntuples(pools); row++) {
         const struct pool_use use = read_use(pools, row);
         may |= strcmp(pg_cell(pools, row, "database"), name) == 0 &&
-               (number(pools, row, "sv_login") > 0 || (use.waiting > 0 && use.held < size));
+               (console_number(pools, row, "sv_login") > 0 || (use.waiting > 0 && use.held < size));
     }
     return may;
 }
@@ -205,7 +203,7 @@ static void drain(const PGresult *pools, long share)
     const char *name = NULL;
     for (int row = 0; row < PQntuples(pools); row++) {
         const struct pool_use use = read_use(pools, row);
-        if (use.held > above && number(pools, row, "sv_active") > share &&
+        if (use.held > above && console_number(pools, row, "sv_active") > share &&
             role_is_listable(pg_cell(pools, row, "database")) &&
             strchr(pg_cell(pools, row, "database"), '"') == NULL) {
             above = use.held;
@@ -219,6 +217,20 @@ static void drain(const PGresult *pools, long share)
     }
 }
 
+static void owe_idle_timeout(bool is_lowered)
+{
+    const uint64_t now = clock_now_ms();
+    if (is_lowered && (sizer.owed_ms == 0 || now - sizer.owed_ms >= OWED_MS / 2)) {
+        (void)debt_note(DEBT_IDLE_TIMEOUT,
+                        json_pack("[s]", PHRASE("SET server_idle_timeout = '%d'", POOL_IDLE_S)), OWED_MS);
+        sizer.owed_ms = now;
+    } else if (!is_lowered && sizer.owed_ms != 0 &&
+               (!sizer.sets_idle_timeout || sizer.idle_s == POOL_IDLE_S)) {
+        debt_cancel(DEBT_IDLE_TIMEOUT);
+        sizer.owed_ms = 0;
+    }
+}
+
 /* A pool that a CONNECTION LIMIT has stopped remembers its failed login, and disconnects its clients once it has no
  * connection left. So it keeps one, if the limit has room for one from each host. */
 static void set_idle_limits(const struct pool_plan *plan)
@@ -229,6 +241,7 @@ static void set_idle_limits(const struct pool_plan *plan)
     if (sizer.sets_minimum && keeps_one) {
         set("min_pool_size", &sizer.minimum, 1, 0);
     }
+    owe_idle_timeout(plan->is_overfull || is_wanted);
     set("server_idle_timeout", &sizer.idle_s,
         plan->is_overfull ? OVERFULL_IDLE_S
         : is_wanted       ? CROWDED_IDLE_S
@@ -245,7 +258,7 @@ static void send_next(const PGresult *result, const struct error *err)
 {
     (void)result;
     if (err == NULL && sizer.n_sent < sizer.n_commands) {
-        asker_ask_console(&sizer.console, &sizer.agent->config, sizer.commands[sizer.n_sent++], send_next);
+        console_ask(sizer.commands[sizer.n_sent++], send_next);
     } else {
         (void)uv_timer_start(&sizer.timer, look, sizer.pause_ms, 0);
     }
@@ -269,6 +282,8 @@ static void on_pools(const PGresult *pools, const struct error *err)
     }
     if (sizer.sets_idle_timeout) {
         set_idle_limits(&plan);
+    } else {
+        owe_idle_timeout(false);
     }
     send_next(NULL, err);
 }
@@ -287,13 +302,14 @@ static void look(uv_timer_t *timer)
     if (*sizer.agent->config.pooler_users == '\0') {
         sizer.sets_size = sizer.sets_idle_timeout = false;
     }
-    if (sizer.console.session == NULL) { /* It may be another process. */
+    if (console_session() == 0 || console_session() != sizer.session) { /* It may be another process. */
+        sizer.session = console_session();
         sizer.n_files = 0;
         sizer.size = sizer.idle_s = sizer.minimum = -1;
     } else {
         raise_file_limit();
     }
-    asker_ask_console(&sizer.console, &sizer.agent->config, "SHOW POOLS", on_pools);
+    console_ask("SHOW POOLS", on_pools);
 }
 
 void pool_sizer_follow(const struct agent *agent, const struct pool_update *update)
@@ -303,7 +319,6 @@ void pool_sizer_follow(const struct agent *agent, const struct pool_update *upda
     }
     if (sizer.agent == NULL) {
         sizer.agent = agent;
-        sizer.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
         (void)uv_timer_init(agent->loop, &sizer.timer);
         (void)uv_timer_start(&sizer.timer, look, 0, 0);
     }

@@ -16,6 +16,8 @@
 #include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
+#include "agent/pooler/console.h"
+#include "agent/pooler/debts.h"
 #include "agent/pooler/gate.h"
 #include "agent/pooler/lost_hosts.h"
 #include "agent/pooler/pooler_sockets.h"
@@ -24,13 +26,11 @@
 #include "agent/pooler/routes.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
-#include "base/pg_session.h"
 #include "cluster/reasons.h"
 
 enum {
     TICK_MS = 200,
     ASK_EVERY_MS = 5000, /* While the console's last answer was the right one. */
-    CONSOLE_TIMEOUT_MS = 2000,
     HUNG_AFTER_TIMEOUTS = 3,
     ROUTES_SIZE = 64 * 1024, /* The first write pool is near the top. */
 };
@@ -45,8 +45,6 @@ static struct {
     struct route file;
     /* A reload may have failed, so the process can lead elsewhere than its file. Empty: unknown. */
     char loaded[PEER_ADDRESS_SIZE];
-    struct pg_session *session;
-    struct pg_query query;
     bool is_asking, is_listening, is_paused;
     uint64_t asked_ms;
     struct reach reach;
@@ -144,32 +142,25 @@ static void read_file_route(void)
 }
 
 /* One that does not answer keeps the route that it had. */
-static void hang_up(const struct error *err)
+static void on_loss(const struct error *err)
 {
-    if (pooler.session != NULL) {
-        pg_session_close(pooler.session);
-    }
-    pooler.session = NULL;
-    pooler.is_asking = false;
-    if (err == NULL || err->code != ERR_TIMEOUT) {
+    if (err->code != ERR_TIMEOUT) {
         *pooler.loaded = '\0';
-        pooler.is_listening = err != NULL && err->code == ERR_REJECTED && *err->sqlstate != '\0';
+        pooler.is_listening = err->code == ERR_REJECTED && *err->sqlstate != '\0';
         pooler.silence = (struct silence){0};
     } else {
         count_timeout();
     }
 }
 
-static void on_databases(struct pg_query *query, const struct error *err)
+static void on_databases(const PGresult *result, const struct error *err)
 {
+    pooler.is_asking = false;
     if (err != NULL) {
-        hang_up(err);
         return;
     }
-    const PGresult *result = query->result;
     int name = PQfnumber(result, "name"), host = PQfnumber(result, "host"), port = PQfnumber(result, "port");
     int paused = PQfnumber(result, "paused");
-    pooler.is_asking = false;
     pooler.is_listening = true;
     pooler.silence = (struct silence){0};
     *pooler.loaded = '\0';
@@ -179,48 +170,6 @@ static void on_databases(struct pg_query *query, const struct error *err)
                               PQgetvalue(result, row, port));
             pooler.is_paused = paused < 0 || strcmp(PQgetvalue(result, row, paused), "0") != 0;
         }
-    }
-}
-
-static void send_question(void)
-{
-    if (pg_session_query(pooler.session, &pooler.query, "SHOW DATABASES", CONSOLE_TIMEOUT_MS, on_databases) !=
-        ERR_OK) {
-        hang_up(NULL);
-    }
-}
-
-static void on_end(struct pg_session *session, void *data, const struct error *err)
-{
-    (void)session;
-    (void)data;
-    hang_up(err);
-}
-
-static void on_open(struct pg_session *session, void *data, const struct error *err)
-{
-    if (err != NULL) {
-        hang_up(err);
-        return;
-    }
-    pg_session_on_end(session, on_end, data);
-    send_question();
-}
-
-/* PgBouncer admits its own system user to the console without a password, under the name pgbouncer. */
-static void ask_console(void)
-{
-    char directory[PATH_SIZE_MAX];
-    struct pg_target target = {.host = directory, .dsn = "user=pgbouncer dbname=pgbouncer"};
-    pooler.is_asking = true;
-    pooler.asked_ms = clock_now_ms();
-    if (pooler.session != NULL) {
-        send_question();
-    } else if (!socket_path_parse(pooler.agent->config.pooler_socket, directory, &target.port) ||
-               pg_session_open(pooler.agent->loop, &target, CONSOLE_TIMEOUT_MS, on_open, NULL,
-                               &pooler.session) != ERR_OK) {
-        pooler.session = NULL;
-        hang_up(NULL);
     }
 }
 
@@ -287,6 +236,7 @@ static void on_tick(uv_timer_t *timer)
     const struct routing *routing = health_routing();
     uint64_t now = clock_now_ms();
     (void)timer;
+    debts_tick(pooler.agent);
     read_file_route();
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
     lost_hosts_tick(pooler.agent->loop, routing, route, find_process);
@@ -304,7 +254,9 @@ static void on_tick(uv_timer_t *timer)
     if (pooler.has_gate && must_close(&pooler.guard)) { /* Without the gate it would start again at once. */
         end_process(find_process());
     } else if (!pooler.is_asking && (is_in_doubt || now - pooler.asked_ms >= ASK_EVERY_MS)) {
-        ask_console();
+        pooler.is_asking = true;
+        pooler.asked_ms = now;
+        console_ask("SHOW DATABASES", on_databases);
     }
 }
 
@@ -313,6 +265,7 @@ void pooler_configure(struct agent *agent)
     if (pooler.agent == NULL) {
         pooler.agent = agent;
         pooler.reach.loop = agent->loop;
+        console_start(agent, on_loss);
         (void)uv_timer_init(agent->loop, &pooler.timer);
     }
     if (*agent->config.pooler_routes == '\0') {

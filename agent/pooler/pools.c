@@ -15,6 +15,7 @@
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
 #include "agent/pooler/catalog_digest.h"
+#include "agent/pooler/console.h"
 #include "agent/pooler/eviction.h"
 #include "agent/pooler/pool_files.h"
 #include "agent/pooler/pool_lists.h"
@@ -28,9 +29,8 @@
 enum {
     TIMEOUT_MS = 2500,
     LOGINS_PATIENCE_MS = 2500, /* For a large pool to fill. A login to a host that is gone takes longer. */
-    LOGINS_POLL_MS = 10,
-    RETEST_MS = 5000,  /* A test that fails writes to PgBouncer's log. */
-    CONSOLE_MS = 5000, /* Later, the verifier in the auth_file is the operator's again. */
+    RETEST_MS = 5000,          /* A test that fails writes to PgBouncer's log. */
+    CONSOLE_MS = 5000,         /* Later, the verifier in the auth_file is the operator's again. */
 };
 
 /* A standby is "current" if it has replayed all that its source has, or a commit of the last two seconds.
@@ -61,15 +61,14 @@ static struct {
     bool is_current; /* This round has put the present state into the files. */
     json_t *findings;
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
-    struct asker local, primary, console;
-    struct asker *source; /* This round's: one of the first two. */
+    struct asker local, primary;
+    struct asker *source; /* This round's: one of those. */
     struct catalog_digest digest;
     char listed[DIGEST_SIZE]; /* The digest when the update got its roles and databases. */
     struct error refusal;     /* Of this round's servers. */
     char complaint[sizeof((struct error *)0)->message];
     unsigned n_skipped;
-    uv_timer_t timer;
-    uint64_t patient_until_ms, retest_ms;
+    uint64_t retest_ms;
     struct console_change order; /* That a controller waits for, */
     uint64_t order_until_ms;     /* until then. */
     uv_work_t work;
@@ -137,16 +136,10 @@ static void end_round(void)
     if (!pools.is_reload_due || pools.is_stopped) {
         eviction_tick(pools.agent);
     }
-    asker_hang_up(&pools.console);
     pools.is_busy = false;
 }
 
-static void ask_console(const char *command, asker_cb cb)
-{
-    asker_ask_console(&pools.console, &pools.agent->config, command, cb);
-}
-
-static void look_at_logins(uv_timer_t *timer);
+static void look_at_logins(void);
 
 static void on_renewed(const PGresult *result, const struct error *err)
 {
@@ -172,25 +165,12 @@ static void on_reloaded(const PGresult *result, const struct error *err)
     }
     pools.is_current &= err == NULL;
     if (err == NULL && pools.is_renewal_due) {
-        look_at_logins(NULL);
+        look_at_logins();
     } else {
         end_round();
     }
 }
 
-static bool has_logins(const PGresult *result)
-{
-    int column = PQfnumber(result, "sv_login");
-    for (int row = 0; column >= 0 && row < PQntuples(result); row++) {
-        if (strcmp(PQgetvalue(result, row, column), "0") != 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* RECONNECT closes the server connections, as does a RELOAD with TLS before 1.24. PgBouncer takes that for a failure of
- * one that is logging in, and then disconnects the pool's clients. So it comes at a moment without such a login. */
 static void on_pools(const PGresult *result, const struct error *err)
 {
     pools.is_stopped =
@@ -201,20 +181,17 @@ static void on_pools(const PGresult *result, const struct error *err)
     }
     if (err != NULL || pool_files_are_hooks(&pools.agent->config)) {
         end_round();
-    } else if (has_logins(result) && clock_now_ms() < pools.patient_until_ms) {
-        (void)uv_timer_start(&pools.timer, look_at_logins, LOGINS_POLL_MS, 0);
     } else if (!pools.is_reload_due) {
-        ask_console("RECONNECT", on_renewed);
+        console_ask("RECONNECT", on_renewed);
     } else {
         pools.is_renewal_due &= PQfnumber(result, "load_balance_hosts") >= 0; /* A column of 1.24. */
-        ask_console("RELOAD", on_reloaded);
+        console_ask("RELOAD", on_reloaded);
     }
 }
 
-static void look_at_logins(uv_timer_t *timer)
+static void look_at_logins(void)
 {
-    (void)timer;
-    ask_console("SHOW POOLS", on_pools);
+    console_await_no_login(NULL, clock_now_ms() + LOGINS_PATIENCE_MS, on_pools);
 }
 
 static void test_files(uv_work_t *work)
@@ -232,8 +209,7 @@ static void on_tested(uv_work_t *work, int status)
         pools.retest_ms = clock_now_ms() + RETEST_MS;
         end_round();
     } else {
-        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
-        look_at_logins(NULL);
+        look_at_logins();
     }
 }
 
@@ -245,8 +221,7 @@ static void reload_if_due(void)
         pools.err.code = ERR_OK;
         (void)uv_queue_work(pools.agent->loop, &pools.work, test_files, on_tested);
     } else if (pools.is_renewal_due && pools.is_current && !pools.is_reload_due) {
-        pools.patient_until_ms = clock_now_ms() + LOGINS_PATIENCE_MS;
-        look_at_logins(NULL);
+        look_at_logins();
     } else {
         end_round();
     }
@@ -450,10 +425,8 @@ void pools_tick(const struct agent *agent)
 {
     if (pools.agent == NULL) {
         pools.agent = agent;
-        pools.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
         pools.local = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting};
         pools.primary = pools.local;
-        (void)uv_timer_init(agent->loop, &pools.timer);
     }
     if (pools.is_busy) {
         return;

@@ -2,18 +2,16 @@
  * in this way has not run. */
 #include "agent/pooler/stranded.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "agent/asker.h"
-#include "agent/files.h"
+#include "agent/pooler/console.h"
+#include "agent/pooler/debts.h"
 #include "agent/pooler/pool_files.h"
 #include "base/pg_blocking.h"
+#include "base/text.h"
 
 enum {
-    TIMEOUT_MS = 2500,
     STRANDED_MS = 1000,
     LOWERED_MS = 400, /* PgBouncer looks for timeouts three times a second. */
 };
@@ -23,8 +21,6 @@ static struct {
     json_t *verifiers;
     /* The roles whose key may be useless, each with the time of its newest server connection; null before a look. */
     json_t *watched;
-    struct asker console;
-    uv_timer_t timer;
     bool is_busy;
     char restore[96];
 } stranded;
@@ -48,53 +44,31 @@ void stranded_note_roles(json_t *roles)
     stranded.verifiers = json_incref(roles);
 }
 
-static long number(const PGresult *result, int row, const char *title)
+/* --- The timeout. The keeper restores it. */
+
+static bool owe_timeout(uint64_t due_in_ms)
 {
-    return strtol(pg_cell(result, row, title), NULL, 10);
-}
-
-static void ask(const char *command, asker_cb cb)
-{
-    asker_ask_console(&stranded.console, &stranded.agent->config, command, cb);
-}
-
-/* --- The timeout. If the agent dies meanwhile, the next one reloads PgBouncer, which restores it too. */
-
-#define LOWERED_FILE TEXT("%s/pooler-timeout-lowered", stranded.agent->config.run_dir)
-
-static void on_restored(const PGresult *result, const struct error *err)
-{
-    (void)result;
-    if (err == NULL) {
-        (void)unlink(LOWERED_FILE);
-    }
-    stranded.is_busy = false;
-}
-
-static void restore(uv_timer_t *timer)
-{
-    (void)timer;
-    ask(stranded.restore, on_restored);
+    return debt_note(DEBT_WAIT_TIMEOUT, json_pack("[s]", stranded.restore), due_in_ms);
 }
 
 static void on_lowered(const PGresult *result, const struct error *err)
 {
     (void)result;
-    (void)uv_timer_start(&stranded.timer, restore, err == NULL ? LOWERED_MS : 0, 0);
+    (void)owe_timeout(err == NULL ? LOWERED_MS : 0);
+    stranded.is_busy = false;
 }
 
 static void on_config(const PGresult *result, const struct error *err)
 {
-    for (int row = 0; err == NULL && row < PQntuples(result); row++) {
-        if (strcmp(pg_cell(result, row, "key"), "query_wait_timeout") == 0 &&
-            !pool_files_are_hooks(&stranded.agent->config) && file_replace(LOWERED_FILE, "", false)) {
-            (void)text_format(stranded.restore, sizeof stranded.restore, "SET query_wait_timeout = '%g'",
-                              strtod(pg_cell(result, row, "value"), NULL));
-            ask("SET query_wait_timeout = 1", on_lowered);
-            return;
-        }
+    const char *value = console_setting(result, "query_wait_timeout");
+    (void)err;
+    (void)text_format(stranded.restore, sizeof stranded.restore, "SET query_wait_timeout = '%g'",
+                      strtod(value, NULL));
+    stranded.is_busy =
+        *value != '\0' && !pool_files_are_hooks(&stranded.agent->config) && owe_timeout(CONSOLE_TIMEOUT_MS);
+    if (stranded.is_busy) {
+        console_ask("SET query_wait_timeout = 1", on_lowered);
     }
-    stranded.is_busy = false;
 }
 
 /* --- The search */
@@ -108,10 +82,12 @@ static void on_pools(const PGresult *result, const struct error *err)
     for (int row = 0; row < PQntuples(result); row++) {
         const char *user = pg_cell(result, row, "user");
         const json_t *watch = json_object_get(stranded.watched, user);
-        long waited_ms = 1000 * number(result, row, "maxwait") + number(result, row, "maxwait_us") / 1000;
-        long n_servers = number(result, row, "sv_active") + number(result, row, "sv_idle") +
-                         number(result, row, "sv_used") + number(result, row, "sv_tested");
-        if (watch != NULL && number(result, row, "cl_active") + number(result, row, "cl_waiting") > 0) {
+        long waited_ms =
+            1000 * console_number(result, row, "maxwait") + console_number(result, row, "maxwait_us") / 1000;
+        long n_servers = console_number(result, row, "sv_active") + console_number(result, row, "sv_idle") +
+                         console_number(result, row, "sv_used") + console_number(result, row, "sv_tested");
+        if (watch != NULL &&
+            console_number(result, row, "cl_active") + console_number(result, row, "cl_waiting") > 0) {
             (void)json_object_set_new_nocheck(connected, user, json_deep_copy(watch));
         }
         if (watch != NULL && n_servers == 0) {
@@ -130,7 +106,7 @@ static void on_pools(const PGresult *result, const struct error *err)
             "pools.stranded",
             "role=%s msg=\"disconnecting waiting clients that logged in before their password was set\"",
             role);
-        ask("SHOW CONFIG", on_config);
+        console_ask("SHOW CONFIG", on_config);
     } else {
         stranded.is_busy = false;
     }
@@ -168,25 +144,15 @@ static void on_servers(const PGresult *result, const struct error *err)
             (void)json_object_del(stranded.watched, role);
         }
     }
-    ask("SHOW POOLS", on_pools);
+    console_ask("SHOW POOLS", on_pools);
 }
 
 void stranded_tick(const struct agent *agent)
 {
-    if (stranded.agent == NULL) {
-        stranded.agent = agent;
-        stranded.console = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
-        (void)uv_timer_init(agent->loop, &stranded.timer);
-    }
-    if (stranded.is_busy) {
-        return;
-    }
-    if (path_exists(LOWERED_FILE)) {
-        (void)rename(LOWERED_FILE, TEXT("%s/" RELOAD_DUE_FILE, agent->config.run_dir));
-    } else if (json_object_size(stranded.watched) == 0) {
-        asker_hang_up(&stranded.console);
-    } else if (!pool_files_are_hooks(&agent->config)) {
+    stranded.agent = agent;
+    if (!stranded.is_busy && json_object_size(stranded.watched) > 0 &&
+        !debt_exists(&agent->config, DEBT_WAIT_TIMEOUT) && !pool_files_are_hooks(&agent->config)) {
         stranded.is_busy = true;
-        ask("SHOW SERVERS", on_servers);
+        console_ask("SHOW SERVERS", on_servers);
     }
 }

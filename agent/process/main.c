@@ -12,6 +12,7 @@
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
 #include "agent/lock.h"
+#include "agent/pooler/debts.h"
 #include "agent/pooler/gate.h"
 #include "agent/pooler/pooler.h"
 #include "agent/process/direct.h"
@@ -197,8 +198,8 @@ static int run(void)
     recover_files();
     health_open(&agent);
     space_start(&agent);
-    schedule_start(&agent);
     pooler_configure(&agent);
+    schedule_start(&agent);
     direct_start(&agent);
     vip_start(&agent);
     log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"",
@@ -228,19 +229,14 @@ static int serve_unit(int option)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"config", required_argument, NULL, 'c'},
-                                            {"check-config", no_argument, NULL, 'k'},
-                                            {"worker", no_argument, NULL, 'w'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {"version", no_argument, NULL, 'V'},
-                                            {"before-stop", no_argument, NULL, 's'},
-                                            {"await-route", no_argument, NULL, 'r'},
-                                            {"barrier", no_argument, NULL, 'b'},
-                                            {"supervise", no_argument, NULL, 'S'},
-                                            {"check-health", no_argument, NULL, 'H'},
-                                            {"service", required_argument, NULL, 'v'},
-                                            {"join", required_argument, NULL, 'j'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"config", required_argument, NULL, 'c'}, {"check-config", no_argument, NULL, 'k'},
+        {"worker", no_argument, NULL, 'w'},       {"keeper", required_argument, NULL, 'K'},
+        {"help", no_argument, NULL, 'h'},         {"version", no_argument, NULL, 'V'},
+        {"before-stop", no_argument, NULL, 's'},  {"await-route", no_argument, NULL, 'r'},
+        {"barrier", no_argument, NULL, 'b'},      {"supervise", no_argument, NULL, 'S'},
+        {"check-health", no_argument, NULL, 'H'}, {"service", required_argument, NULL, 'v'},
+        {"join", required_argument, NULL, 'j'},   {NULL, 0, NULL, 0}};
     struct error err = {0};
     const char *verb = NULL, *copy = NULL;
     int task = 0;
@@ -257,6 +253,7 @@ int main(int argc, char **argv)
         case 'v': verb = optarg; break;
         case 'j': copy = optarg; break;
         case 'w': worker_main();
+        case 'K': return debts_keep(optarg);
         case 'h': return fputs(usage, stdout) < 0;
         case 'V': return puts("pgregent-agent " PGREGENT_VERSION) < 0;
         default: return EXIT_BAD_CONFIGURATION;
