@@ -230,7 +230,8 @@ static bool is_own_pooler_setting(const char *key, const char *value)
         "auth_type=hba,auth_type=scram-sha-256,auth_type=md5,client_tls_sslmode=require,server_tls_sslmode=prefer,"
         "server_tls_sslmode=require,server_tls_sslmode=verify-ca,server_login_retry=1,listen_backlog=4096,"
         "server_idle_timeout=3,tcp_keepidle=10,tcp_keepintvl=10,default_pool_size,max_db_connections,"
-        "client_tls_ecdhcurve=prime256v1,max_user_connections,logfile=,pidfile=,unix_socket_dir=/run/postgresql";
+        "client_tls_ecdhcurve=prime256v1,log_stats=0,max_user_connections,logfile=,pidfile=,"
+        "unix_socket_dir=/run/postgresql";
     return text_lists(written, key) || text_lists(written, text_printf("%s=%s", key, value)) ||
            strstr(value, "/pgregent") != NULL;
 }

@@ -88,6 +88,7 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"server_tls_ca_file", verifies ? SERVER_CA_FILE : NULL, false},
         {"server_login_retry", "1", true}, /* The default of 15 s would prolong an outage. */
         {"listen_backlog", "4096", false},
+        {"log_stats", "0", false}, /* A line every minute, also when idle. SHOW STATS has the figures. */
         /* No tcp_user_timeout: it would also cut a client that pauses in reading. */
         {"tcp_keepidle", "10", false},
         {"tcp_keepintvl", "10", false},
