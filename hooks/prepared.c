@@ -1,23 +1,15 @@
-#define _GNU_SOURCE /* memmem() */
 #include "hooks/prepared.h"
 
 #include <assert.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/error.h"
 #include "base/log.h"
 #include "base/memory.h"
 
-#define DECLARATION "\n# pgregent-hook: prepare\n"
-
-enum {
-    DECLARATION_WITHIN = 4096, /* Bytes from the top of the file. */
-    WAIT_MS = 60000,           /* A recovery that takes longer gains nothing from a prepared hook. */
-};
+enum { WAIT_MS = 60000 }; /* A recovery that takes longer gains nothing from a prepared hook. */
 
 /* Stays in the list after its run, so that no second one is started. */
 struct prepared_hook {
@@ -32,14 +24,7 @@ struct prepared_hook {
 
 bool hook_can_prepare(const struct hook_config *hook)
 {
-    char top[DECLARATION_WITHIN];
-    int fd = hook->is_agent ? -1 : open(hook->command, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return false;
-    }
-    ssize_t size = read(fd, top, sizeof top);
-    (void)close(fd);
-    return size > 0 && memmem(top, (size_t)size, DECLARATION, strlen(DECLARATION)) != NULL;
+    return !hook->is_agent && hook_declares(hook->command, "prepare");
 }
 
 static struct prepared_hook *find(const struct prepared_hooks *hooks, const struct hook_config *hook,

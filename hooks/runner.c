@@ -23,14 +23,17 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory.h"
+#include "base/text.h"
+#include "hooks/pooler_call.h"
 
 #define PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 enum state { RUNNING, TERMINATING, KILLED, CLOSING };
 
 enum {
-    GRACE_MS = 1000,     /* Between SIGTERM and SIGKILL, and from there until the process is given up. */
-    READS_PER_TURN = 16, /* Of HOOK_READ_SIZE each; then the loop's other work has its turn. */
+    GRACE_MS = 1000, /* Between SIGTERM and SIGKILL, and from there until the process is given up. */
+    DECLARATION_WITHIN = 4096, /* Bytes from the top of the file. */
+    READS_PER_TURN = 16,       /* Of HOOK_READ_SIZE each; then the loop's other work has its turn. */
     PIPE_CAPACITY = 64 * 1024, /* What a process can have written and we not read, when it has exited. */
 };
 
@@ -283,33 +286,20 @@ static void spawn(struct hook_run *run, uv_loop_t *loop, const struct hook_input
     (void)uv_timer_start(&run->deadline, on_deadline, input->timeout_ms, 0);
 }
 
-int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input, hook_run_cb cb)
+static int start_program(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input)
 {
-    if (input->command[0] != '/') {
-        return ERR_INVALID;
-    }
     static const char *const nothing[] = {NULL};
     const char *home = getenv("HOME");
     char home_entry[PATH_MAX];
     (void)snprintf(home_entry, sizeof home_entry, "HOME=%s", home != NULL ? home : "/");
     char **environment =
         join_environment(input->environment != NULL ? input->environment : nothing, home_entry);
-    run->input_fd = -1;
     int input_fd = input->waits ? open_channel(&run->input_fd) : open_input(input->stdin_text);
     int output[2] = {-1, -1};
     int err = ERR_OK;
     if (input_fd >= 0 && pipe2(output, O_CLOEXEC) == 0 &&
         uv_poll_init(loop, &run->readable, output[0]) == 0) {
-        run->state = RUNNING;
-        run->cb = cb;
-        run->is_ready = !input->waits;
-        run->exit_code = -1;
-        run->signal = 0;
-        run->timed_out = false;
-        run->problem = (struct kept_problem){0};
         run->output_fd = output[0];
-        run->output_used = 0;
-        run->started_ms = clock_now_ms();
         run->open_handles = 3;
         run->process.data = run->readable.data = run->deadline.data = run;
         (void)uv_timer_init(loop, &run->deadline);
@@ -323,6 +313,54 @@ int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_inpu
     (void)close(input_fd);
     free(environment);
     return err;
+}
+
+bool hook_declares(const char *command, const char *word)
+{
+    char top[DECLARATION_WITHIN];
+    const char *line = PHRASE("\n# pgregent-hook: %s\n", word);
+    int fd = open(command, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return false;
+    }
+    ssize_t size = read(fd, top, sizeof top);
+    (void)close(fd);
+    return size > 0 && memmem(top, (size_t)size, line, strlen(line)) != NULL;
+}
+
+static void on_agent(struct hook_run *run, const struct hook_input *rest, int code, const char *output)
+{
+    run->call = NULL;
+    if (rest != NULL && start_program(run, run->loop, rest) == ERR_OK) {
+        return;
+    }
+    run->exit_code = code;
+    run->output_used =
+        strlen(text_format(run->output, HOOK_OUTPUT_MAX, "%s", rest != NULL ? error_text(ERR_IO) : output));
+    explain(run);
+    run->state = CLOSING;
+    run->took_ms = clock_now_ms() - run->started_ms;
+    make_printable(run);
+    run->cb(run); /* May free run. */
+}
+
+int hook_run_start(struct hook_run *run, uv_loop_t *loop, const struct hook_input *input, hook_run_cb cb)
+{
+    if (input->command[0] != '/') {
+        return ERR_INVALID;
+    }
+    run->loop = loop;
+    run->state = RUNNING;
+    run->cb = cb;
+    run->is_ready = !input->waits;
+    run->exit_code = run->input_fd = -1;
+    run->signal = 0;
+    run->timed_out = false;
+    run->problem = (struct kept_problem){0};
+    run->output_used = 0;
+    run->started_ms = clock_now_ms();
+    run->call = pooler_call_start(run, loop, input, on_agent);
+    return run->call != NULL ? ERR_OK : start_program(run, loop, input);
 }
 
 bool hook_run_proceed(struct hook_run *run, const char *input, size_t size, uint64_t timeout_ms,
@@ -340,7 +378,9 @@ bool hook_run_proceed(struct hook_run *run, const char *input, size_t size, uint
 
 void hook_run_cancel(struct hook_run *run)
 {
-    if (run->state == RUNNING) {
+    if (run->call != NULL) {
+        pooler_call_cancel(run->call);
+    } else if (run->state == RUNNING) {
         terminate(run);
     }
 }

@@ -6,7 +6,7 @@
  * The hook leads a session of its own. At the deadline, and when the run is cancelled, the whole process
  * group gets SIGTERM; the hook has a second to clean up, then SIGKILL ends what is left of the group. A run
  * is over when the hook's own process has ended: what it started in the background lives on and holds nothing
- * up. */
+ * up. A hook that declares `agent` is first offered to the agent on this host (pooler_call.h). */
 #ifndef HOOKS_RUNNER_H
 #define HOOKS_RUNNER_H
 
@@ -35,7 +35,7 @@ struct hook_input {
 };
 
 struct hook_run {
-    void *data; /* For the caller; never read here. */
+    void *data;    /* For the caller; never read here. */
     bool is_ready; /* It does not wait, or has printed HOOK_READY_LINE. Its output up to there is dropped. */
 
     /* Valid from the callback on. */
@@ -50,6 +50,8 @@ struct hook_run {
     struct kept_problem problem;
 
     /* Private. */
+    struct pooler_call *call; /* While the agent has the run. */
+    uv_loop_t *loop;
     int state;
     int input_fd;  /* -1 unless it waits */
     int output_fd; /* -1 once the last writer has closed it */
@@ -61,6 +63,9 @@ struct hook_run {
     uv_timer_t deadline;
     hook_run_cb cb;
 };
+
+/* Whether the top of the file @command has the line "# pgregent-hook: @word". */
+bool hook_declares(const char *command, const char *word);
 
 /* On 0 the callback runs exactly once, always from the loop, at the latest two seconds after the timeout; a
  * command that cannot be executed ends that way too. ERR_INVALID (the path is not absolute) and ERR_IO (no

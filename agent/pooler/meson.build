@@ -1,6 +1,7 @@
 # What the agent does for this host's PgBouncer.
 agent_pooler_sources = files(
   'catalog_digest.c', 'console.c', 'debts.c',
-  'eviction.c', 'gate.c', 'lost_hosts.c', 'pool_files.c', 'pool_lists.c', 'pool_rules.c', 'pool_sizer.c',
+  'eviction.c', 'gate.c', 'lost_hosts.c', 'pauses.c',
+  'pool_files.c', 'pool_lists.c', 'pool_rules.c', 'pool_sizer.c',
   'pool_sizes.c', 'pooler.c', 'pooler_sockets.c', 'pools.c', 'primary_view.c', 'reach.c', 'routes.c',
-  'stranded.c')
+  'steering.c', 'stranded.c')

@@ -1,10 +1,14 @@
 /* The files are overwritten in place. Their directories belong to root and to the controller's user, and must not be
  * open to the agent's: it could plant links there for the hook to follow. */
+#define _GNU_SOURCE /* fallocate(), POLLRDHUP */
 #include "agent/pooler/pool_files.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <libgen.h>
+#include <poll.h>
+#include <pthread.h>
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,9 +20,9 @@
 
 #include "agent/files.h"
 #include "agent/local_pooler.h"
+#include "agent/pooler/debts.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_rules.h"
-#include "agent/pooler/routes.h"
 #include "base/memory.h"
 #include "cluster/passwords.h"
 #include "cluster/pool_lists.h"
@@ -40,8 +44,8 @@ struct file {
 static bool has_lease(const struct agent_config *config)
 {
     struct stat status;
-    return stat(TEXT("%s.%s.lease", config->pooler_routes, config->cluster), &status) == 0 &&
-           llabs(time(NULL) - status.st_mtime) < LEASE_S;
+    return debt_exists(config, DEBT_PAUSE) || (stat(HOOK_STATE_PATH(config, "lease"), &status) == 0 &&
+                                               llabs(time(NULL) - status.st_mtime) < LEASE_S);
 }
 
 /* Returns a descriptor to close, or -1. */
@@ -98,10 +102,15 @@ static bool is_same(const struct stat *a, const struct stat *b)
            a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
 }
 
+/* File times are too coarse to show a route that was overwritten a moment ago. */
 static bool is_as_read(const struct file *file)
 {
     struct stat now;
-    return stat(file->path, &now) == 0 && is_same(&now, &file->status);
+    char *text = file_load(file->path);
+    const bool is = stat(file->path, &now) == 0 && is_same(&now, &file->status) &&
+                    (text == NULL || strcmp(text, file->text) == 0);
+    free(text);
+    return is;
 }
 
 static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
@@ -341,7 +350,7 @@ static bool run_pgbouncer(char *settings, const char *output)
     return has_run;
 }
 
-int pool_files_test(const struct agent_config *config, struct error *err)
+static int test_settings(const struct agent_config *config, struct error *err)
 {
     char *trial = TEXT("%s/pooler-trial.ini", config->run_dir), log[4096], reason[300];
     const char *output = TEXT("%s/pooler-trial.log", config->run_dir);
@@ -353,4 +362,124 @@ int pool_files_test(const struct agent_config *config, struct error *err)
     }
     return error_set(err, ERR_INVALID, "PgBouncer is not reloaded until you correct %s: %s",
                      config->pooler_settings, pooler_log_find_error(log, reason, sizeof reason));
+}
+
+int pool_files_test(const struct agent_config *config, struct error *err)
+{
+    static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* For the files in run_dir. */
+    (void)pthread_mutex_lock(&mutex);
+    const int rv = test_settings(config, err);
+    (void)pthread_mutex_unlock(&mutex);
+    return rv;
+}
+
+/* --- Routes. Nothing here needs a new block, so it works on a full disk. */
+
+enum { LOCK_ATTEMPTS = 500, ROOM_BYTES = 4096 };
+
+static uint32_t read_epoch(const char *path)
+{
+    char text[16];
+    return (uint32_t)strtoul(file_head(path, text, sizeof text), NULL, 10);
+}
+
+uint32_t pool_files_read_moved_epoch(const struct agent_config *config)
+{
+    return read_epoch(HOOK_STATE_PATH(config, "moved.epoch"));
+}
+
+static bool write_epoch(const char *path, uint32_t epoch)
+{
+    struct file file = {.path = path};
+    return read_epoch(path) == epoch || (stat(path, &file.status) == 0 &&
+                                         overwrite(&file, PHRASE("%" PRIu32 "\n", epoch), NULL) == ERR_OK);
+}
+
+/* For longer routes. A filesystem that copies on write makes no such promise. */
+static void reserve_room(const char *path, size_t length)
+{
+    struct stat status;
+    const off_t wanted = (off_t)(2 * length + ROOM_BYTES);
+    const int fd =
+        stat(path, &status) == 0 && status.st_blocks * 512 < wanted ? open(path, O_WRONLY | O_CLOEXEC) : -1;
+    if (fd >= 0) {
+        (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, wanted);
+        (void)close(fd);
+    }
+}
+
+static bool file_has(const char *path, const char *words)
+{
+    char *text = file_load(path);
+    const bool has = text != NULL && strstr(text, words) != NULL;
+    free(text);
+    return has;
+}
+
+/* With the lock. Returns the obstacle. */
+static const char *serve_event(struct route_update *update, struct file *routes)
+{
+    const struct agent_config *config = &update->config;
+    const char *served = HOOK_STATE_PATH(config, "epoch"), *moved = HOOK_STATE_PATH(config, "moved.epoch");
+    if (poll(&(struct pollfd){.fd = update->requester_fd, .events = POLLRDHUP}, 1, 0) != 0) {
+        return "the controller no longer waits";
+    }
+    if (access(served, R_OK | W_OK) != 0 || access(moved, R_OK | W_OK) != 0) {
+        return "the script has not shared its epochs";
+    }
+    if (!update->is_check && path_exists(HOOK_STATE_PATH(config, "lease"))) {
+        return "the script has paused the clients";
+    }
+    update->moved_epoch = read_epoch(moved);
+    if (update->epoch < read_epoch(served) ||
+        (update->is_late_after_move && update->epoch == update->moved_epoch)) {
+        return "the event is late";
+    }
+    if (read_file(routes, NULL) != ERR_OK ||
+        !route_plan_make(routes->text, update->variables, &update->plan)) {
+        return "the entries are unusual";
+    }
+    update->is_draining = path_exists(HOOK_STATE_PATH(config, "leaving"));
+    update->has_changed = update->writes && strcmp(routes->text, update->plan.text) != 0;
+    if ((update->serves_epoch && !write_epoch(served, update->epoch)) ||
+        (update->has_changed && overwrite(routes, update->plan.text, NULL) != ERR_OK) ||
+        (update->resumes && !write_epoch(moved, update->epoch))) {
+        return "a file cannot be written";
+    }
+    reserve_room(routes->path, strlen(update->plan.text));
+    return NULL;
+}
+
+void pool_files_update_routes(struct route_update *update)
+{
+    const struct agent_config *config = &update->config;
+    struct file routes = {.path = config->pooler_routes};
+    const int lock = open(dirname(TEXT("%s", routes.path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    update->obstacle = "the script is running";
+    for (int i = 0; lock >= 0 && i < LOCK_ATTEMPTS; i++, uv_sleep(1)) {
+        if (flock(lock, LOCK_EX | LOCK_NB) == 0) {
+            update->obstacle = serve_event(update, &routes);
+            break;
+        }
+    }
+    let_hook_in(lock);
+    free(routes.text);
+    if (update->obstacle == NULL && update->tests &&
+        (!file_has(config->pooler_settings, TEXT("\n%%include %s", routes.path)) ||
+         pool_files_test(config, NULL) != ERR_OK || !path_sync(HOOK_STATE_PATH(config, "epoch")))) {
+        update->obstacle = "PgBouncer may be unable to reload";
+    }
+    if (update->obstacle == NULL && update->is_check && *config->pooler_users != '\0' &&
+        !file_has(config->pooler_users, "\"" CONSOLE_USER "\" ")) {
+        update->obstacle = "the script could not log in";
+    }
+}
+
+void pool_files_sync_routes(struct route_update *update)
+{
+    const struct agent_config *config = &update->config;
+    if (!path_sync(config->pooler_routes) || !path_sync(HOOK_STATE_PATH(config, "epoch")) ||
+        !path_sync(HOOK_STATE_PATH(config, "moved.epoch"))) {
+        update->obstacle = "a file cannot be synced";
+    }
 }

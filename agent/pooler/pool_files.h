@@ -7,13 +7,14 @@
 
 #include "agent/config.h"
 #include "agent/pooler/primary_view.h"
+#include "agent/pooler/routes.h"
 #include "base/error.h"
 #include "base/scram.h"
 
 /* In run_dir, so that a restart of the agent loses no reload. */
 #define RELOAD_DUE_FILE "pooler-reload"
 
-/* Whether the hook runs, or has paused the clients. */
+/* Whether the hook runs, or the clients are paused. */
 bool pool_files_are_hooks(const struct agent_config *config);
 
 enum console_state { CONSOLE_PENDING, CONSOLE_LISTED, CONSOLE_MISSING };
@@ -54,5 +55,29 @@ int pool_files_update(struct pool_update *update, struct error *err);
 /* Blocks, and may run in a thread. ERR_INVALID if PgBouncer finds an error in pooler.settings or what that includes. A
  * test that cannot be made passes. */
 int pool_files_test(const struct agent_config *config, struct error *err);
+
+/* The files' part of an event (steering.h). The script and the agent keep the same files, under the same lock. */
+struct route_update {
+    struct agent_config config;
+    const json_t *variables;
+    int requester_fd; /* Once its peer has gone, the script may have run. */
+    uint32_t epoch;
+    bool is_check, serves_epoch;
+    bool is_late_after_move; /* No `resume` would follow once the clients have moved in this epoch. */
+    bool tests;              /* Whether PgBouncer could reload. */
+    bool writes, resumes;
+
+    /* The results. */
+    const char *obstacle; /* Why the script has to run, or NULL. */
+    struct route_plan plan;
+    uint32_t moved_epoch; /* Before the event. */
+    bool has_changed, is_draining;
+};
+
+/* Both block, and may run in one thread at a time. */
+void pool_files_update_routes(struct route_update *update);
+void pool_files_sync_routes(struct route_update *update);
+
+uint32_t pool_files_read_moved_epoch(const struct agent_config *config);
 
 #endif

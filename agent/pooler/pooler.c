@@ -24,6 +24,7 @@
 #include "agent/pooler/pools.h"
 #include "agent/pooler/reach.h"
 #include "agent/pooler/routes.h"
+#include "agent/pooler/steering.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/reasons.h"
@@ -181,7 +182,7 @@ static bool is_hook_running(void)
     if (fd < 0) {
         return false;
     }
-    bool is_locked = flock(fd, LOCK_SH | LOCK_NB) != 0;
+    bool is_locked = steering_is_busy() || flock(fd, LOCK_SH | LOCK_NB) != 0;
     (void)close(fd);
     return is_locked;
 }
@@ -237,6 +238,7 @@ static void on_tick(uv_timer_t *timer)
     uint64_t now = clock_now_ms();
     (void)timer;
     debts_tick(pooler.agent);
+    steering_tick(pooler.agent);
     read_file_route();
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
     lost_hosts_tick(pooler.agent->loop, routing, route, find_process);
@@ -271,6 +273,7 @@ void pooler_configure(struct agent *agent)
     if (*agent->config.pooler_routes == '\0') {
         (void)uv_timer_stop(&pooler.timer);
         reach_tick(&pooler.reach, "");
+        steering_tick(agent);
         if (pooler.has_gate) {
             gate_remove(&agent->config);
         }

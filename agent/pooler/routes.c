@@ -1,10 +1,17 @@
 #include "agent/pooler/routes.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "agent/files.h"
+#include "base/json_stream.h"
+#include "cluster/pool_lists.h"
 
 #define BLANKS " \t\r"
+#define PLAIN  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-"
+
+enum { PAUSABLE_LENGTH_MAX = 61 }; /* An argument of the console has 63 bytes, with its quotes. */
 
 /* Copies a word that ends at one of @stops, or that stands in single quotes. Returns what follows it. */
 static const char *read_word(const char *at, const char *stops, char *ret_word, size_t size)
@@ -62,20 +69,141 @@ bool routes_find(const char *text, const char *wanted, struct route *ret_route)
     return *ret_route->database != '\0';
 }
 
+bool route_includes(const char *route, const char *server)
+{
+    const char *port = strrchr(route, ' ');
+    for (const char *host = route; port != NULL && host < port; host += strcspn(host, ", ") + 1) {
+        if (strcmp(TEXT("%.*s%s", (int)strcspn(host, ", "), host, port), server) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool routes_lead_to(const char *text, const char *server)
 {
     for (size_t length; *text != '\0'; text += length + (text[length] == '\n')) {
         struct route entry;
         length = strcspn(text, "\n");
-        const char *port =
-            read_entry(TEXT("%.*s", (int)length, text), &entry) ? strrchr(entry.server, ' ') : NULL;
-        for (const char *host = entry.server; port != NULL && host < port; host += strcspn(host, ", ") + 1) {
-            if (strcmp(TEXT("%.*s%s", (int)strcspn(host, ", "), host, port), server) == 0) {
-                return true;
-            }
+        if (read_entry(TEXT("%.*s", (int)length, text), &entry) && route_includes(entry.server, server)) {
+            return true;
         }
     }
     return false;
+}
+
+/* --- Rerouting */
+
+static bool has_word(const char *list, const char *word)
+{
+    return strstr(TEXT(" %s ", list), PHRASE(" %s ", word)) != NULL;
+}
+
+/* From "pg2=10.0.1.2:5432 pg3=[fd00::3]:5432", those at @site if that is not NULL. PgBouncer has one port for a list of
+ * hosts, so standbys on another port are left out. */
+static bool find_read_route(const json_t *variables, const char *site, struct route_plan *plan)
+{
+    char *rest = TEXT("%s", json_text_at(variables, "PGREGENT_REPLICAS")), *route = plan->read_route;
+    const char *first_port = NULL;
+    size_t used = 0;
+    for (char *name; (name = strsep(&rest, " ")) != NULL;) {
+        char *host = strchr(name, '='), *port = strrchr(name, ':');
+        if (host == NULL || port == NULL || port < host) {
+            continue;
+        }
+        *host++ = *port++ = '\0';
+        host += *host == '[';
+        if ((site == NULL ||
+             has_word(json_text_at(variables, "PGREGENT_REPLICA_SITES"), PHRASE("%s=%s", name, site))) &&
+            (first_port == NULL || strcmp(port, first_port) == 0)) {
+            used += strlen(text_format(route + used, sizeof plan->read_route - used, "%s%.*s",
+                                       first_port != NULL ? "," : "", (int)strcspn(host, "]"), host));
+            first_port = port;
+        }
+    }
+    if (first_port != NULL) {
+        (void)text_format(route + used, sizeof plan->read_route - used, " %s", first_port);
+    }
+    return first_port != NULL;
+}
+
+static bool is_route(const char *route)
+{
+    const size_t host = strspn(route, PLAIN ",:%");
+    return host > 0 && route[host] == ' ' && route[host + 1] != '\0' &&
+           route[host + 1 + strspn(route + host + 1, "0123456789")] == '\0';
+}
+
+/* "NAME = host=HOST port=PORT", and options without quotes. */
+static bool reroute_entry(const char *line, const json_t *variables, struct route_plan *plan, FILE *out)
+{
+    const size_t length = strspn(line, PLAIN);
+    const char *name = PHRASE("%.*s", (int)length, line), *at = line + length;
+    if (length == 0 || length > PAUSABLE_LENGTH_MAX || starts_with(name, "pgregent_reload_test") ||
+        !starts_with(at, " = host=") || strpbrk(at, "'\t\r") != NULL) {
+        return false;
+    }
+    at += strlen(" = host=");
+    at += strcspn(at, " ");
+    if (!starts_with(at, " port=")) {
+        return false;
+    }
+    const char *options = at + 1 + strcspn(at + 1, " "), *dbname = strstr(options, " dbname=");
+    const char *suffix = json_text_at(variables, "PGBOUNCER_READONLY_SUFFIX");
+    if (strstr(options, " host=") != NULL || strstr(options, " port=") != NULL ||
+        strstr(options, " =") != NULL || strstr(options, "= ") != NULL) {
+        return false;
+    }
+    const bool is_reader = has_word(json_text_at(variables, "PGBOUNCER_READONLY"), name) ||
+                           (*suffix != '\0' && ends_with(name, suffix) && dbname != NULL &&
+                            !has_word(options, PHRASE("dbname=%s", name)));
+    const char *route = is_reader ? plan->read_route : plan->write_route, *port = strchr(route, ' ');
+    (void)json_object_set_new(is_reader ? plan->readers : plan->writers, name, json_true());
+    (void)fprintf(out, "%s = host=%.*s port=%s%s\n", name, (int)(port - route), route, port + 1, options);
+    return true;
+}
+
+bool route_plan_make(const char *text, const json_t *variables, struct route_plan *ret_plan)
+{
+    size_t size;
+    *ret_plan = (struct route_plan){.writers = json_object(), .readers = json_object()};
+    (void)text_format(ret_plan->write_route, sizeof ret_plan->write_route, "%s %s",
+                      json_text_at(variables, "PGREGENT_PRIMARY_HOST"),
+                      json_text_at(variables, "PGREGENT_PRIMARY_PORT"));
+    if (!find_read_route(variables, json_text_at(variables, "PGBOUNCER_SITE"), ret_plan) &&
+        !find_read_route(variables, NULL, ret_plan)) {
+        (void)memcpy(ret_plan->read_route, ret_plan->write_route, sizeof ret_plan->write_route);
+    }
+    FILE *out = open_memstream(&ret_plan->text, &size);
+    if (out == NULL) {
+        return false;
+    }
+    bool is_plain = is_route(ret_plan->write_route) && is_route(ret_plan->read_route) &&
+                    *json_text_at(variables, "PGBOUNCER_DATABASES") == '\0';
+    for (size_t length; is_plain && *text != '\0'; text += length + (text[length] == '\n')) {
+        length = strcspn(text, "\n");
+        const char *line = TEXT("%.*s", (int)length, text);
+        if (strchr(";#", line[strspn(line, BLANKS)]) != NULL || strcmp(line, "[databases]") == 0 ||
+            starts_with(text, NO_WILDCARD)) {
+            (void)fprintf(out, "%s\n", line);
+        } else {
+            is_plain = reroute_entry(line, variables, ret_plan, out);
+        }
+        is_plain &= length < PATH_MAX;
+    }
+    char *listed = TEXT("%s", json_text_at(variables, "PGBOUNCER_READONLY"));
+    for (const char *name; (name = strsep(&listed, " ")) != NULL;) {
+        is_plain &= *name == '\0' || json_object_get(ret_plan->readers, name) != NULL;
+    }
+    return fclose(out) == 0 && is_plain && json_object_size(ret_plan->writers) > 0;
+}
+
+void route_plan_release(struct route_plan *plan)
+{
+    json_decref(plan->writers);
+    json_decref(plan->readers);
+    free(plan->text);
+    *plan = (struct route_plan){0};
 }
 
 /* A rejected entry is logged whole. */

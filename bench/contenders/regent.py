@@ -31,6 +31,8 @@ class Regent(Contender):
                 pooler.use_secrets_of(site.servers[0])
             site.production.adopt(**NO_COOLDOWN)
             self.group, self.poolers = site.production.group, site.production.poolers
+            wait_for(lambda: all(list(pooler.databases.parent.glob("*.moved.epoch")) for pooler in self.poolers),
+                     "the agents can steer PgBouncer", every=0.2)
             return
         pooler = PgBouncer(site.lab.host("pooler", "10.0.2.1"), site.servers[0])
         pooler.use_secrets_of(site.servers[0])

@@ -85,12 +85,19 @@ list_other_nodes() {
     done
 }
 
+# Sets `served`; 0 without FILE. The agent's user may write it, and arithmetic would run a command that it finds there.
+read_epoch() { # FILE
+    served=0
+    [[ ! -e $1 ]] || served=$(<"$1")
+    served=$((10#0${served//[^0123456789]/}))
+}
+
 # Let only one run at a time pass, refuse an epoch older than one that was served, and remember this one in FILE.
 serve_epoch() { # FILE [later]: as for replace_file
-    local served=0
+    local served
     exec 9<"${1%/*}"
     flock 9 # Until we end. What lives longer has to be started with `9<&-`.
-    [[ ! -e $1 ]] || served=$(<"$1")
+    read_epoch "$1"
     if ((PGREGENT_EPOCH < served)); then
         give_up "ignored an outdated event: its epoch is $PGREGENT_EPOCH, and epoch $served was already handled." \
             "If the cluster was re-adopted, remove $1."
@@ -144,11 +151,13 @@ overwrite_file() { # FILE
 
 # For `check`: whether serve_epoch will accept this cluster's next event.
 check_epoch_file() { # FILE
+    local served
     [[ -w ${1%/*} ]] || give_up "$(id -un) cannot write to ${1%/*}. Check its owner, and ReadWritePaths= of pgregentd."
     [[ -e $1 ]] || return 0
     [[ -r $1 ]] || give_up "$(id -un) cannot read $1. Change its owner."
-    ((PGREGENT_EPOCH == 0 || $(<"$1") <= PGREGENT_EPOCH)) || # The epoch is 0 before adoption.
-        give_up "$1 holds epoch $(<"$1"), but the cluster is at $PGREGENT_EPOCH. If it was re-adopted, remove the file."
+    read_epoch "$1"
+    ((PGREGENT_EPOCH == 0 || served <= PGREGENT_EPOCH)) || # The epoch is 0 before adoption.
+        give_up "$1 holds epoch $served, but the cluster is at $PGREGENT_EPOCH. If it was re-adopted, remove the file."
 }
 
 # For `check`: whether replace_file can rewrite FILE.

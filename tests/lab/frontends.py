@@ -148,6 +148,12 @@ class PgBouncer(Frontend):
         """The key `pooler` for the agent on its host."""
         return {"routes": str(self.databases), "socket": f"{self.host.directory}/.s.PGSQL.{self.port}"}
 
+    def share_routes(self):
+        """With the agent, as `init` does. It steers PgBouncer once the hook's `check` has shared the epochs too."""
+        for path, mode in ((self.databases.parent, 0o2750), (self.databases, 0o660)):
+            shutil.chown(path, group=postgres.USER)
+            path.chmod(mode)
+
     def add_process(self, name):
         """Start another process on the same port, which needs so_reuseport. Returns its socket directory."""
         directory = self.host.directory / name

@@ -5,7 +5,7 @@
     site.power_off(site.servers[0])
 
 Each host runs PostgreSQL, PgBouncer with a write pool and a read pool, a controller as an unprivileged user, and
-either an agent, which guards that PgBouncer, or sshd for the hook ssh-node.
+either an agent, which guards and steers that PgBouncer, or sshd for the hook ssh-node.
 PostgreSQL accepts only TLS with SCRAM, archives its WAL, keeps its key read-only and logs into its data directory.
 The standbys come from `pg_basebackup -R`, so their password stands in primary_conninfo.
 """
@@ -115,6 +115,8 @@ class Production(ProductionServers):
         self.poolers = [PgBouncer(host, *self.servers, owner=USER, server_ca=self.ca,
                                   gate=() if self.uses_ssh else agents.gate(host))
                         for host in hosts]
+        for pooler in () if self.uses_ssh else self.poolers:
+            pooler.share_routes()
         for host in hosts if self.uses_ssh else ():
             self.ssh.serve(host)
         self.group = self._make_controllers(hosts)
@@ -159,7 +161,7 @@ class Production(ProductionServers):
     def start_agents(self):
         """Each guards the PgBouncer on its host."""
         for server, pooler in () if self.uses_ssh else zip(self.servers, self.poolers):
-            self.group.start_agents(server, pooler=pooler.guard())
+            self.group.start_agents(server, pooler={**pooler.guard(), "settings": str(pooler.config)})
 
     def adopt(self, **settings):
         self.group.start()
