@@ -130,6 +130,17 @@ static void read_pooler_files(const char *text)
     char error[400];
     assert(routes_find(text, "", &route) == (strchr(route.server, ' ') != NULL));
     (void)routes_lead_to(text, route.server);
+    /* The first line also serves as the list of standbys. A second rerouting must find nothing to change. */
+    struct route_plan plan, again;
+    json_t *variables = json_pack("{s:s, s:s, s:s, s:o*}", "PGREGENT_PRIMARY_HOST", "a",
+                                  "PGREGENT_PRIMARY_PORT", "1", "PGBOUNCER_READONLY_SUFFIX", "_ro",
+                                  "PGREGENT_REPLICAS", json_stringn(text, strcspn(text, "\n")));
+    if (route_plan_make(text, variables, &plan)) {
+        assert(!route_plan_make(plan.text, variables, &again) || strcmp(plan.text, again.text) == 0);
+        route_plan_release(&again);
+    }
+    route_plan_release(&plan);
+    json_decref(variables);
     assert(strchr(pooler_log_find_error(text, error, sizeof error), '\n') == NULL);
 }
 

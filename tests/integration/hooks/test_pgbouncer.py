@@ -50,6 +50,19 @@ def assert_held_and_moved(pooler, hook, trio, clients, *directories):
     hook("resume", 2, pg2, pg3)
 
 
+def test_a_guarded_hook_shares_its_epochs_and_takes_them_only_as_numbers(trio, front):
+    pooler, hook = start(front, trio)
+    hook.env["PGREGENT_GUARDED"] = "1"
+    assert hook("check", 1, *trio) == "" and not list(pooler.databases.parent.glob("*.epoch"))
+    pooler.databases.chmod(0o660)
+    assert hook("check", 1, *trio) == ""
+    served, moved = sorted(pooler.databases.parent.glob("*.epoch"))
+    hook("switch", 2, *trio)
+    assert [(path.read_text(), path.stat().st_mode & 0o060) for path in (served, moved)] == [("2\n", 0o060)] * 2
+    served.write_text("held[$(echo >&2 evaluated)]\n")
+    assert "evaluated" not in hook("check", 2, *trio) + hook("switch", 3, *trio)
+
+
 def test_documented_example_works(trio, front):
     pooler, hook = start(front, trio, example("pgbouncer", "[databases]"))
     documented = yaml.safe_load(example("pgbouncer", "hooks:"))["hooks"][0]["env"]

@@ -363,6 +363,49 @@ static void test_the_first_write_pool_gives_the_route(void **state)
     expect_route("app = dbname=app\n\n=\n", "", "", "");
 }
 
+/* @wanted NULL: the file is left to the script. */
+static void expect_plan(const char *text, const char *more_variables, const char *wanted)
+{
+    struct route_plan plan;
+    json_t *variables = parse(TEXT(
+        "{'PGREGENT_PRIMARY_HOST': 'p', 'PGREGENT_PRIMARY_PORT': '1', 'PGBOUNCER_READONLY_SUFFIX': '_ro'%s}",
+        more_variables));
+    assert_int_equal(route_plan_make(text, variables, &plan), wanted != NULL);
+    assert_true(wanted == NULL || strcmp(plan.text, wanted) == 0);
+    route_plan_release(&plan);
+    json_decref(variables);
+}
+
+static void test_only_plain_entries_are_rerouted(void **state)
+{
+#define STANDBYS                                                                                             \
+    ", 'PGREGENT_REPLICAS': 'b=[fd00::2]:2 c=c:3 d=d:2', 'PGREGENT_REPLICA_SITES': 'c=west d=east'"
+#define FILE_(writer, reader)                                                                                \
+    "# note\n\na = host=" writer " pool_size=5\na_ro = host=" reader " dbname=a\nb_ro = host=" writer        \
+    " dbname=b_ro\n* = no_such_database=1\n"
+    static const char old[] = FILE_("x port=9", "y,z port=9");
+    static const char *const unusual[] = {"* = host=x port=9",
+                                          "'a b' = host=x port=9",
+                                          "b=host=x port=9",
+                                          "b = dbname=a",
+                                          "b = host=x port=9 host=y",
+                                          "b = host=x port=9 password='c'",
+                                          "pgregent_reload_test = host=x port=9",
+                                          "[users]",
+                                          "%include other"};
+    (void)state;
+    expect_plan(old, "", FILE_("p port=1", "p port=1"));
+    expect_plan(old, STANDBYS, FILE_("p port=1", "fd00::2,d port=2"));
+    expect_plan(old, STANDBYS ", 'PGBOUNCER_SITE': 'west'", FILE_("p port=1", "c port=3"));
+    expect_plan(old, STANDBYS ", 'PGBOUNCER_SITE': 'north'", FILE_("p port=1", "fd00::2,d port=2"));
+    expect_plan(old, ", 'PGBOUNCER_READONLY': 'missing'", NULL);
+    expect_plan(old, ", 'PGBOUNCER_DATABASES': 'a'", NULL);
+    expect_plan("a_ro = host=x port=9 dbname=a\n", "", NULL);
+    for (size_t i = 0; i < sizeof unusual / sizeof unusual[0]; i++) {
+        expect_plan(TEXT("%s%s\n", old, unusual[i]), "", NULL);
+    }
+}
+
 static void test_pgbouncers_error_is_shown_without_a_password(void **state)
 {
     char text[200];
@@ -488,6 +531,7 @@ int main(void)
         cmocka_unit_test_setup(test_a_route_that_an_operator_has_set_stays_open, as_standby),
         cmocka_unit_test(test_a_server_is_found_in_any_list_of_hosts),
         cmocka_unit_test(test_the_first_write_pool_gives_the_route),
+        cmocka_unit_test(test_only_plain_entries_are_rerouted),
         cmocka_unit_test(test_pgbouncers_error_is_shown_without_a_password),
         cmocka_unit_test_setup(test_an_isolated_server_closes_only_while_it_cannot_commit, as_primary),
         cmocka_unit_test_setup(test_a_hung_server_closes_once_it_is_replaced_and_opens_as_a_standby,
