@@ -33,7 +33,7 @@ NOT_OURS = {
     "the system": ["local ", "Permission denied", "No such file"],
     "configuration files": [
         "on_shortage: block", " acks: ", " sync: false", "any ",
-        "site: other", "restore_command ", "data_directory ", " user=",
+        "site: other", "restore_command ", "data_directory ", " user=", " = host=", " host=", " port=", " dbname=",
         "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent",
         "# BEGIN pgregent ", "hostssl all all "],
     # Fixed marks in what programs tell each other, which no message may reword.
