@@ -82,10 +82,10 @@ bool debt_note(enum debt debt, json_t *commands, uint64_t due_in_ms)
         return false;
     }
     const struct agent_config *config = &keeper.agent->config;
-    json_t *note =
-        json_pack("{s:i, s:I, s:s, s:s, s:s, s:o}", "agent", (int)getpid(), "due_ms",
-                  (json_int_t)(clock_now_ms() + due_in_ms), "host", directory, "port", PHRASE("%u", port),
-                  "unless", debt == DEBT_PAUSE ? HOOK_STATE_PATH(config, "lease") : "", "commands", commands);
+    json_t *note = json_pack(
+        "{s:i, s:I, s:s, s:s, s:s, s:o}", "agent", (int)getpid(), "due_ms",
+        (json_int_t)clock_now_ms() + (json_int_t)due_in_ms, "host", directory, "port", PHRASE("%u", port),
+        "unless", debt == DEBT_PAUSE ? HOOK_STATE_PATH(config, "lease") : "", "commands", commands);
     char *text = json_dumps(note, JSON_COMPACT);
     const bool is_written = text != NULL && file_replace(DEBT_PATH(config->run_dir, debt), text, false);
     free(text);

@@ -435,7 +435,7 @@ static const char *serve_event(struct route_update *update, struct file *routes)
         (update->is_late_after_move && update->epoch == update->moved_epoch)) {
         return "the event is late";
     }
-    if (read_file(routes, NULL) != ERR_OK ||
+    if (read_file(routes, NULL) != ERR_OK || routes->text == NULL ||
         !route_plan_make(routes->text, update->variables, &update->plan)) {
         return "the entries are unusual";
     }

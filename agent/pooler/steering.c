@@ -363,7 +363,7 @@ static uint32_t read_seconds(const struct request *request, const char *name, ui
     const char *text = variable(request, name);
     const size_t n_digits = strspn(text, "0123456789");
     return *text == '\0'                                             ? otherwise
-           : text[n_digits] == '\0' && n_digits <= 6 && *text != '0' ? number(request, name)
+           : n_digits <= 6 && text[n_digits] == '\0' && *text != '0' ? number(request, name)
                                                                      : 0;
 }
 
