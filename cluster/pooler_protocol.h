@@ -4,7 +4,7 @@
  *     {"PGREGENT_EVENT": "switch", "PGREGENT_EPOCH": "7", "PGBOUNCER_INI": "…", …}
  *     {}                           several times a second, while the agent works
  *     {"code": 0, "output": ""}    as the script would have ended; or
- *     {"script": "switch"}         the script has to run, with this event
+ *     {"script": "switch"}         the script has to run, with this event; "reason" may say why
  *
  * The script also runs if the connection ends or falls silent. The agent then changes no more routes for that request.
  * Each side accepts only a peer that could write the file itself. */

@@ -130,7 +130,8 @@ static void answer(struct request *request, int code, const char *output)
 static void decline(struct request *request, const char *why)
 {
     log_debug("pooler.declined", "event=%s message=\"%s\"", variable(request, "PGREGENT_EVENT"), why);
-    finish(request, json_pack("{s:s}", "script", variable(request, "PGREGENT_EVENT")));
+    finish(request, json_pack("{s:s, s:o*}", "script", variable(request, "PGREGENT_EVENT"), "reason",
+                              json_printable(why)));
 }
 
 static bool has_declined(const struct error *err)

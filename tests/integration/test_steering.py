@@ -13,6 +13,7 @@ from lab.waits import wait_for
 pytestmark = pytest.mark.independent
 
 ROUTES = "/etc/pgbouncer/pgregent/databases.ini"
+DONE = {"code": 0, "output": ""}
 KILL, STOP, CONTINUE = (f"systemctl kill --kill-whom=main --signal={name} pgregent-agent"
                         for name in ("KILL", "STOP", "CONT"))
 
@@ -84,7 +85,7 @@ def offer(machine, request):
 
 def wait_steering(site, machine):
     check = variables(site, "check", PGREGENT_CHECK_PERIODIC="1")
-    wait_for(lambda: offer(machine, check) == {"code": 0, "output": ""}, f"the agent of {machine.name} steers",
+    wait_for(lambda: offer(machine, check) == DONE, f"the agent of {machine.name} steers",
              timeout=90, every=0.5, tolerates=(ConnectionError,))
 
 
@@ -129,7 +130,7 @@ def test_a_switchover_and_a_failover_need_no_script(site):
 def test_a_late_event_changes_nothing_and_a_repeated_one_does_not_reload(site):
     site.switch_over(site.wait_healthy())
     machine = standby(site)
-    wait_for(lambda: offer(machine, variables(site, "switch")) == {"code": 0, "output": ""}, "the routes are final")
+    wait_for(lambda: offer(machine, variables(site, "switch")) == DONE, "the routes are final")
     routes, log = machine.path(ROUTES).read_text(), machine.path("/var/log/postgresql/pgbouncer.log")
     reloads, epoch = log.read_text().count("RELOAD command"), machine.status()["epoch"]
     earlier = {"PGREGENT_EPOCH": str(epoch - 1), "PGREGENT_PRIMARY_HOST": machine.address}
@@ -137,7 +138,7 @@ def test_a_late_event_changes_nothing_and_a_repeated_one_does_not_reload(site):
                            (variables(site, "replicas", **earlier), "outdated event"),
                            (variables(site, "hold", PGREGENT_FAILOVER="1"), "late pause"),
                            (variables(site, "pause", PGREGENT_SWITCHOVER_DEADLINE_MS="45000"), "late pause")):
-        assert offer(machine, request) == {"script": request["PGREGENT_EVENT"]}
+        assert offer(machine, request) == {"script": request["PGREGENT_EVENT"], "reason": "the event is late"}
         assignments = " ".join(f"{name}='{value}'" for name, value in request.items())
         assert words in machine.run(f"cd /; runuser -u pgregent -- env {assignments} PGBOUNCER_ADMIN=port=6432"
                                     " /usr/lib/pgregent/hooks/pgbouncer", expect=2)
@@ -226,7 +227,7 @@ def test_the_script_stands_in_for_a_stopped_agent(site):
 @pytest.mark.on_request
 def test_routes_grow_on_a_full_disk(site):
     machine = standby(site)
-    hosts = [f"{'x' * 55}.{'y' * 60}.{'z' * 60}.{number}.invalid" for number in range(12)]
+    hosts = [f"{'x' * 55}.{'y' * 59}.{number}.invalid" for number in range(10, 26)]
     longer = " ".join(f"n{number}={host}:5432" for number, host in enumerate(hosts))
     hold, switch = pause_request(site, machine, "hold", 600), variables(site, "switch", PGREGENT_REPLICAS=longer)
     right = variables(site, "replicas")
@@ -234,10 +235,10 @@ def test_routes_grow_on_a_full_disk(site):
     with site.full_disk(machine):
         assert offer(machine, hold)["code"] == 0
         wait_for(lambda: paused(machine), "the clients are held", every=0.1)
-        assert offer(machine, switch)["code"] == 0
+        assert offer(machine, switch) == DONE
         assert machine.path(ROUTES).stat().st_size > 4096 and not paused(machine)
         assert {row["host"] for row in show(machine, "DATABASES") if row["name"] == "app_ro"} == {",".join(hosts)}
-        assert offer(machine, right)["code"] == 0
+        assert offer(machine, right) == DONE
     machine.run("systemctl start pgregentd")
 
 
