@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 enum { PHRASE_SIZE = 512 };
 
@@ -21,5 +22,8 @@ void text_join(char *text, size_t size, const char *separator, const char *item)
 
 bool starts_with(const char *text, const char *prefix);
 bool ends_with(const char *text, const char *suffix);
+
+/* Continues @hash with @text. It notices a change, but is not proof against forgery. */
+uint64_t text_hash(uint64_t hash, const char *text);
 
 #endif
