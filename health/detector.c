@@ -160,6 +160,12 @@ uint64_t detector_logins_lost_ms(const struct detector *detector)
     return first_ms;
 }
 
+bool detector_has_doubts(const struct detector *detector, const struct settings *settings, uint64_t now_ms)
+{
+    return detector->faults[QUESTION_DATA].first_ms != 0 || detector->stalled_ms != 0 ||
+           detector_logins_lost_ms(detector) != 0 || detector_loses_packets(detector, settings, now_ms);
+}
+
 uint64_t detector_login_limit_ms(const struct detector *detector, const struct settings *settings,
                                  enum obstacle_kind obstacle)
 {

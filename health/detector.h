@@ -123,6 +123,9 @@ void detector_tested(struct detector *detector, const struct storage_round *roun
 /* The last test found a fault for the first time. It may have met a DROP halfway, so another has to confirm it. */
 bool detector_wants_retest(const struct detector *detector);
 
+/* Has it noted anything that a verdict does not show yet, such as one lost login? */
+bool detector_has_doubts(const struct detector *detector, const struct settings *settings, uint64_t now_ms);
+
 /* The kept connection is there, or gone. */
 void detector_connected(struct detector *detector, bool connected);
 

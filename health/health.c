@@ -31,7 +31,6 @@
 enum {
     CALM_TICK_MS = 100,
     LOGIN_EVERY_MS = 30000,
-    WRITE_EVERY_MS = 2000,
     /* A server with hundreds of databases is tested less often, so that it costs no more. */
     TEST_MS_PER_DIRECTORY = 10,
     TEST_REST_MIN_MS = FAULT_CONFIRMED_MS,
@@ -73,13 +72,35 @@ static void raise_alert(struct cluster *cluster)
     }
 }
 
+static bool finds_fault(const struct observation *seen)
+{
+    return seen->verdict != VERDICT_UP || seen->obstacle != OBSTACLE_NONE || *seen->message != '\0' ||
+           *seen->missing_data != '\0';
+}
+
+/* After judge(). */
+static void end_turn(const struct watched *node, enum turn_kind kind, const struct turns *turns)
+{
+    const struct health *health = node->cluster->health;
+    if (pace_is_calm(node->cluster)) {
+        health->probed(health->data, &(struct turn){node->observation.cluster, node->observation.node, kind,
+                                                    loop_ms(node) - turns->own_ms});
+    }
+}
+
+/* An observation holds for two intervals and a timeout. So the others can do without every second one, if it is the same
+ * and that leaves an interval to spare. */
 static void tell(struct watched *node)
 {
     const struct health *health = node->cluster->health;
+    const struct settings *settings = &node->cluster->settings;
+    node->was_repeat = !node->was_repeat && pace_is_resting(node->cluster) && node->kept != NULL &&
+                       node->kept->wants_pulse && !node->kept->waiting &&
+                       settings->probe_timeout_ms >= 2 * settings->probe_interval_ms;
     node->told_ms = loop_ms(node);
     node->observation.answer_age_ms =
         node->observation.answered ? clock_now_ms() - node->answered_clock_ms : 0;
-    health->observed(health->data, &node->observation);
+    health->observed(health->data, &node->observation, node->was_repeat);
 }
 
 /* A fault that every candidate has too is no reason for a failover. */
@@ -165,6 +186,9 @@ static void judge(struct watched *node, bool answered)
         stir(node->cluster);
         raise_alert(node->cluster);
         answered = true;
+    }
+    if (finds_fault(observation) || node->worried || detector_has_doubts(&node->detector, settings, now)) {
+        node->cluster->doubted_ms = now;
     }
     /* A tick more than the interval: the answer to the question that is just being asked tells it as well. */
     if (answered || now - node->told_ms > settings->probe_interval_ms + CALM_TICK_MS) {
@@ -299,7 +323,7 @@ static void watch_transport(struct watched *node, struct link *link)
         pg_session_heard(link->session)
             ? transport_is_failing(&link->transport, pg_session_socket(link->session), timeout_ms / 2)
             : node->kept == NULL && !pg_session_reached(link->session) &&
-                  loop_ms(node) - node->login_ms >= timeout_ms / 3;
+                  loop_ms(node) - node->logins.own_ms >= timeout_ms / 3;
     if (is_failing) {
         detector_lost_packets(&node->detector, loop_ms(node));
     }
@@ -327,6 +351,8 @@ static void measure_lag(struct watched *node, const struct link *link)
     }
 }
 
+static void ask_read(struct watched *node);
+
 static void on_read(struct pg_query *query, const struct error *err)
 {
     struct link *link = query->data;
@@ -336,7 +362,16 @@ static void on_read(struct pg_query *query, const struct error *err)
         return;
     }
     bool was_standby = node->observation.in_recovery;
-    if (err == NULL && probe_read(&link->memory, query->result, &node->observation) != 0) {
+    if (err == NULL && link->wants_pulse &&
+        !probe_read_pulse(&link->memory, query->result, &node->observation)) {
+        detector_answered(&node->detector, &node->cluster->settings, QUESTION_READ, NULL, true,
+                          loop_ms(node));
+        node->cluster->moved_ms = loop_ms(node);
+        ask_read(node);
+        return;
+    }
+    if (err == NULL && !link->wants_pulse &&
+        probe_read(&link->memory, query->result, &node->observation) != 0) {
         (void)error_set(&unknown, ERR_REJECTED, "an answer that PostgreSQL would not give");
         err = &unknown;
     }
@@ -345,7 +380,7 @@ static void on_read(struct pg_query *query, const struct error *err)
     detector_answered(&node->detector, &node->cluster->settings, QUESTION_READ, err, true, loop_ms(node));
     if (err == NULL) {
         if (was_standby && !node->observation.in_recovery) { /* Standbys and clients log in first. */
-            node->login_ms = node->write_ms = loop_ms(node);
+            node->logins.own_ms = node->writes.own_ms = loop_ms(node);
         }
         if (link->memory.flush_lsn != node->detector.flush_lsn ||
             !probe_has_unflushed(&link->memory, &node->observation)) {
@@ -372,10 +407,17 @@ static void on_read(struct pg_query *query, const struct error *err)
 
 static void ask_read(struct watched *node)
 {
+    struct link *kept = node->kept;
     char sql[PROBE_SQL_SIZE];
-    probe_format(&node->kept->memory, node->cluster->settings.probe_timeout_ms, sql, sizeof sql);
+    const char *pulse =
+        pace_allows_pulse(node, loop_ms(node)) ? probe_pulse_sql(&kept->memory, &node->observation) : NULL;
+    kept->wants_pulse = pulse != NULL;
+    if (pulse == NULL) {
+        probe_format(&kept->memory, node->cluster->settings.probe_timeout_ms, sql, sizeof sql);
+        kept->whole_ms = loop_ms(node);
+    }
     detector_asked(&node->detector, QUESTION_READ, loop_ms(node));
-    ask(node->kept, sql, on_read);
+    ask(kept, pulse != NULL ? pulse : sql, on_read);
 }
 
 static void log_in(struct watched *node);
@@ -464,18 +506,26 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         drop_link(&node->fresh);
     }
     judge(node, false);
+    if (err == NULL && !node->observation.in_recovery && !node->is_local) {
+        end_turn(node, TURN_LOGIN, &node->logins);
+    }
+}
+
+/* With each login of any controller; at rest, only as often as a standby's. */
+static void reread_files(struct watched *node)
+{
+    if (node->kept != NULL && (node->cluster->stirred_ms >= node->reread_ms ||
+                               loop_ms(node) - node->reread_ms >= node->cluster->health->login_every_ms)) {
+        node->reread_ms = loop_ms(node);
+        node->kept->memory.loaded[0] = '\0';
+    }
 }
 
 static void log_in(struct watched *node)
 {
-    node->login_ms = loop_ms(node);
-    /* About as often the server's files are read again, too; at rest, only as often as a standby's. */
-    if (node->kept != NULL && (node->cluster->stirred_ms >= node->reread_ms ||
-                               node->login_ms - node->reread_ms >= node->cluster->health->login_every_ms)) {
-        node->reread_ms = node->login_ms;
-        node->kept->memory.loaded[0] = '\0';
-    }
-    detector_asked(&node->detector, QUESTION_LOGIN, node->login_ms);
+    node->logins.own_ms = loop_ms(node);
+    reread_files(node);
+    detector_asked(&node->detector, QUESTION_LOGIN, loop_ms(node));
     open_link(node, &node->fresh, on_login);
 }
 
@@ -509,8 +559,12 @@ static void on_tested(struct pg_query *query, const struct error *err)
     }
     uint64_t rest_ms = (uint64_t)node->round.n_directories * TEST_MS_PER_DIRECTORY;
     rest_ms = rest_ms < TEST_REST_MIN_MS ? TEST_REST_MIN_MS : rest_ms;
-    node->next_test_ms = now + (rest_ms < TEST_REST_MAX_MS ? rest_ms : TEST_REST_MAX_MS);
+    node->test_rest_ms = rest_ms < TEST_REST_MAX_MS ? rest_ms : TEST_REST_MAX_MS;
+    node->next_test_ms = now + node->test_rest_ms;
     judge(node, false);
+    if (outcome == STORAGE_JUDGED) {
+        end_turn(node, TURN_STORAGE, &node->writes);
+    }
 }
 
 static void ask_data(struct watched *node)
@@ -585,25 +639,26 @@ static void on_writer_open(struct pg_session *session, void *data, const struct 
 
 static void look_after_writer(struct watched *node, uint64_t now)
 {
-    bool is_due = now - node->write_ms >= WRITE_EVERY_MS;
+    const bool awaits_flush =
+        node->cluster->settings.write_probe == WRITE_PROBE_ON_DEMAND && is_write_wanted(node);
+    const bool is_due = pace_wants_test(node, awaits_flush, now);
     if (node->observation.in_recovery) { /* It may have been asked before we knew. */
         detector_withdraw(&node->detector, QUESTION_WRITE);
     }
     if (node->writer == NULL) {
         if (is_due && node->observation.answered && (node->kept != NULL || !node->observation.in_recovery)) {
-            node->write_ms = now;
+            node->writes.own_ms = now;
             open_link(node, &node->writer, on_writer_open);
         }
         return;
     }
     if (node->writer->waiting) {
         /* On demand no write precedes the test, which must not hide that the WAL hangs too. */
-        if (node->detector.waiting_ms[QUESTION_DATA] != 0 &&
-            node->cluster->settings.write_probe == WRITE_PROBE_ON_DEMAND && is_write_wanted(node)) {
+        if (node->detector.waiting_ms[QUESTION_DATA] != 0 && awaits_flush) {
             detector_asked(&node->detector, QUESTION_WRITE, now);
         }
     } else if (is_due) {
-        node->write_ms = now;
+        node->writes.own_ms = now;
         ask_write(node);
     } else if (detector_wants_retest(&node->detector)) {
         test_data(node);
@@ -642,7 +697,7 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
         ask_read(node);
     }
     if (!pace_leaves_to_stop(node, now)) {
-        if (node->fresh == NULL && now - node->login_ms >= pace_login_ms(node, now)) {
+        if (node->fresh == NULL && pace_wants_login(node, now)) {
             log_in(node);
         }
         look_after_writer(node, now);
@@ -686,7 +741,7 @@ static void on_tick(uv_timer_t *timer)
     uint64_t now = uv_now(health->loop);
     uint64_t clock_ms = clock_now_ms();
     uint64_t late_ms = clock_ms > health->due_clock_ms ? clock_ms - health->due_clock_ms : 0;
-    uint64_t tick_ms = CALM_TICK_MS;
+    uint64_t tick_ms = health_is_resting(health) ? TURN_LEAD_MS : CALM_TICK_MS;
     free_clusters(health, false);
     health->n_alerts = 0;
     for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
@@ -694,6 +749,10 @@ static void on_tick(uv_timer_t *timer)
     }
     for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
         tick_ms = pace_tick_ms(cluster) < tick_ms ? pace_tick_ms(cluster) : tick_ms;
+        /* A longer tick must not stretch the interval. */
+        if (tick_ms > CALM_TICK_MS && cluster->settings.probe_interval_ms % (2 * TURN_LEAD_MS) != 0) {
+            tick_ms = CALM_TICK_MS;
+        }
     }
     health->due_clock_ms = clock_ms + tick_ms;
     (void)uv_timer_start(timer, on_tick, tick_ms, 0); /* Now, because an alert below brings it forward. */
@@ -794,22 +853,50 @@ void health_watch(struct health *health, const struct settings *settings, const 
     }
 }
 
-void health_heed(struct health *health, const struct observation *report)
+static struct watched *find_node(const struct health *health, const char *cluster_name, const char *name)
 {
-    struct cluster *cluster = report->verdict == VERDICT_DOWN || report->obstacle != OBSTACLE_NONE
-                                  ? find_cluster(health, report->cluster)
-                                  : NULL;
-    for (struct watched *node = cluster != NULL ? cluster->nodes : NULL; node != NULL; node = node->next) {
-        if (node->dropped || strcmp(node->observation.node, report->node) != 0) {
-            continue;
-        }
-        /* A controller that stays cut off from the node must not keep the alert up. */
-        bool is_news = node->reported_ms == 0 || loop_ms(node) - node->reported_ms >= ALERT_MS;
-        node->reported_ms = loop_ms(node);
-        if (is_news && node->observation.verdict == VERDICT_UP) {
-            node->login_ms = node->fresh == NULL && report->verdict != VERDICT_DOWN ? 0 : node->login_ms;
-            raise_alert(cluster);
-        }
+    const struct cluster *cluster = find_cluster(health, cluster_name);
+    struct watched *node = cluster != NULL ? cluster->nodes : NULL;
+    while (node != NULL && (node->dropped || strcmp(node->observation.node, name) != 0)) {
+        node = node->next;
+    }
+    return node;
+}
+
+void health_heed(struct health *health, const struct observation *report, bool leads)
+{
+    struct watched *node = finds_fault(report) ? find_node(health, report->cluster, report->node) : NULL;
+    if (node == NULL) {
+        return;
+    }
+    node->cluster->doubted_ms = loop_ms(node);
+    if (!leads || (report->verdict != VERDICT_DOWN && report->obstacle == OBSTACLE_NONE)) {
+        return;
+    }
+    /* A controller that stays cut off from the node must not keep the alert up. */
+    bool is_news = node->reported_ms == 0 || loop_ms(node) - node->reported_ms >= ALERT_MS;
+    node->reported_ms = loop_ms(node);
+    if (is_news && node->observation.verdict == VERDICT_UP) {
+        node->logins.own_ms =
+            node->fresh == NULL && report->verdict != VERDICT_DOWN ? 0 : node->logins.own_ms;
+        raise_alert(node->cluster);
+    }
+}
+
+void health_hear_turn(struct health *health, uint32_t self_id, uint32_t from_id, const struct turn *turn)
+{
+    struct watched *node = find_node(health, turn->cluster, turn->node);
+    if (node == NULL || turn->age_ms >= loop_ms(node)) {
+        return;
+    }
+    health->self_id = self_id;
+    const uint64_t began_ms = loop_ms(node) - turn->age_ms;
+    turns_hear(turn->kind == TURN_LOGIN ? &node->logins : &node->writes, from_id, began_ms);
+    if (turn->kind == TURN_LOGIN) {
+        reread_files(node);
+    } else if (node->test_rest_ms > TEST_EVERY_MS && pace_is_calm(node->cluster)) {
+        node->next_test_ms =
+            began_ms + node->test_rest_ms - TEST_EVERY_MS; /* Its next round is within the rest. */
     }
 }
 
@@ -843,6 +930,15 @@ void health_stir(struct health *health, const char *cluster_name)
     }
 }
 
+bool health_is_resting(const struct health *health)
+{
+    const struct cluster *cluster = health->clusters;
+    while (cluster != NULL && (cluster->dropped || pace_is_resting(cluster))) {
+        cluster = cluster->next;
+    }
+    return cluster == NULL;
+}
+
 void health_forget(struct health *health, const char *name)
 {
     struct cluster *cluster = find_cluster(health, name);
@@ -859,6 +955,7 @@ int health_new(const struct health_options *options, struct health **ret_health)
     }
     health->loop = options->loop;
     health->observed = options->observed;
+    health->probed = options->probed;
     health->data = options->data;
     health->timer.data = health;
     health->login_every_ms = options->login_every_ms != 0 ? options->login_every_ms : LOGIN_EVERY_MS;

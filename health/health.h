@@ -4,7 +4,10 @@
  * connection that tests its storage. While all is well that is cheap. As soon as anything about one node looks
  * wrong, every node of its cluster is asked at once and again and again for some seconds: the standbys' view
  * decides (R12). Nodes do not wait for each other. The verdict is one controller's; what a majority and the
- * standbys make of it is the core's business. */
+ * standbys make of it is the core's business.
+ *
+ * A cluster is calm while no controller finds fault with any of its nodes. The controllers then take turns at the primary's
+ * login and at the tests of storage (turns.h). If it is also at rest, most reads ask only for the pulse (probe.h). */
 #ifndef HEALTH_HEALTH_H
 #define HEALTH_HEALTH_H
 
@@ -14,6 +17,15 @@
 
 struct health;
 
+enum turn_kind { TURN_LOGIN, TURN_STORAGE, TURN_NR }; /* Controllers send each other these numbers. */
+
+/* A probe that has succeeded, and that the other controllers need not repeat. */
+struct turn {
+    const char *cluster, *node;
+    enum turn_kind kind;
+    uint64_t age_ms; /* Since it began. */
+};
+
 struct health_options {
     uv_loop_t *loop;
     const char *controller; /* Its name: the sessions are called "pgregent-probe/<controller>". */
@@ -22,8 +34,10 @@ struct health_options {
     bool requires_binding;
     uint64_t login_every_ms; /* While all is well: a login costs both sides milliseconds. 0: 30 s. */
     /* After each answer and each change of verdict, and about once per detection.interval where nothing
-     * comes; at most about 20 times a second for each node. The observation is valid during the call. */
-    void (*observed)(void *data, const struct observation *observation);
+     * comes; at most about 20 times a second for each node. The observation is valid during the call.
+     * @is_repeat: the other controllers have this already, and it holds there until the next call. */
+    void (*observed)(void *data, const struct observation *observation, bool is_repeat);
+    void (*probed)(void *data, const struct turn *turn); /* For the others' health_hear_turn(). */
     void *data;
 };
 
@@ -35,8 +49,11 @@ int health_new(const struct health_options *options, struct health **ret_health)
 void health_watch(struct health *health, const struct settings *settings, const struct node_spec *nodes,
                   unsigned n_nodes);
 
-/* Another controller's observation. If that one is the first to notice a failure, this one looks closely as well. */
-void health_heed(struct health *health, const struct observation *report);
+/* Another controller's observation. Any fault in it ends the calm. If that one is the first to notice a failure and this one
+ * @leads, it looks closely as well. */
+void health_heed(struct health *health, const struct observation *report, bool leads);
+
+void health_hear_turn(struct health *health, uint32_t self_id, uint32_t from_id, const struct turn *turn);
 
 /* A switchover is about to stop this node; "": none. When its connection ends, it is suspect, and is spared logins for a
  * third of down_after at most. */
@@ -51,6 +68,9 @@ void health_set_follower(struct health *health, bool is_follower);
 uint64_t health_quiet_ms(const struct health *health, const char *cluster_name);
 /* Ends the rest, for a change that the probes cannot see. */
 void health_stir(struct health *health, const char *cluster_name);
+
+/* Whether all clusters are calm and have been at rest for some seconds. */
+bool health_is_resting(const struct health *health);
 
 void health_forget(struct health *health, const char *cluster);
 

@@ -14,7 +14,30 @@ enum {
     PRIMARY_LOGIN_EVERY_MS = 4000,
     /* Each login to a server that is starting or stopping forks a process, which delays it. */
     REFUSED_LOGIN_EVERY_MS = 200,
+    REST_AFTER_MS = 3000,
+    WHOLE_READ_EVERY_MS = 5000, /* For what the pulse leaves out. */
 };
+
+bool pace_is_calm(const struct cluster *cluster)
+{
+    const uint64_t now = uv_now(cluster->health->loop);
+    return now >= cluster->alert_until_ms && now - cluster->doubted_ms >= ALERT_MS;
+}
+
+bool pace_is_resting(const struct cluster *cluster)
+{
+    return pace_is_calm(cluster) && uv_now(cluster->health->loop) - cluster->stirred_ms >= REST_AFTER_MS;
+}
+
+/* What changes on one node may show on another, in what its pulse leaves out. */
+bool pace_allows_pulse(const struct watched *node, uint64_t now)
+{
+    const struct cluster *cluster = node->cluster;
+    const bool is_test_late =
+        node->writer != NULL && node->writer->waiting && now - node->writes.own_ms >= TURN_LEAD_MS;
+    return pace_is_resting(cluster) && now - cluster->moved_ms >= 2 * cluster->settings.probe_interval_ms &&
+           now - node->kept->whole_ms < WHOLE_READ_EVERY_MS && !is_test_late;
+}
 
 static uint64_t share_pace_ms(const struct health *health, uint64_t full_ms)
 {
@@ -107,7 +130,7 @@ static uint64_t calm_login_ms(const struct watched *node, uint64_t now)
     return pace < cluster->health->login_every_ms ? pace : cluster->health->login_every_ms;
 }
 
-uint64_t pace_login_ms(const struct watched *node, uint64_t now)
+static uint64_t login_pace_ms(const struct watched *node, uint64_t now)
 {
     const struct cluster *cluster = node->cluster;
     /* A login that hangs is not repeated soon: each would hold a slot of the server
@@ -122,6 +145,22 @@ uint64_t pace_login_ms(const struct watched *node, uint64_t now)
         login_pace = REFUSED_LOGIN_EVERY_MS;
     }
     return login_pace;
+}
+
+/* A login from the server's own host says nothing about the way there, so that controller takes no turn. */
+bool pace_wants_login(const struct watched *node, uint64_t now)
+{
+    const uint64_t pace = login_pace_ms(node, now);
+    return pace == PRIMARY_LOGIN_EVERY_MS && pace_is_calm(node->cluster)
+               ? turns_is_due(&node->logins, node->is_local ? 0 : node->cluster->health->self_id, pace, now)
+               : now - node->logins.own_ms >= pace;
+}
+
+bool pace_wants_test(const struct watched *node, bool needs_own, uint64_t now)
+{
+    return !needs_own && node->writer != NULL && node->detector.is_tested && pace_is_calm(node->cluster)
+               ? turns_is_due(&node->writes, node->cluster->health->self_id, TEST_EVERY_MS, now)
+               : now - node->writes.own_ms >= TEST_EVERY_MS;
 }
 
 /* A server that shuts down refuses a login only after the TLS handshake. Those of all controllers would take much of the

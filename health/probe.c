@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "base/text.h"
 #include "cluster/own_sessions.h"
 #include "cluster/pending_restart.h"
 #include "cluster/storage_report.h"
@@ -82,6 +83,16 @@ static const char question[] =
     " AS sender ON true";
 static_assert(SENDERS_MAX == 16, "the LIMIT above");
 
+/* The first column is no part of the pulse. The last makes the answer fill a packet, as a whole one does. */
+#define PULSE_END_SQL " pg_conf_load_time(), repeat(' ', 1500)"
+#define PULSES_SQL                                                                                                        \
+    "PREPARE probe_primary AS SELECT 0, pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"                         \
+    " pid, state, sync_priority, flush_lsn, replay_lsn," PULSE_END_SQL " FROM pg_stat_get_wal_senders();"                 \
+    " PREPARE probe_standby AS SELECT abs(date_part('epoch', clock_timestamp() - last_msg_receipt_time) * 1000)::bigint," \
+    " pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(), pid, status, received_tli,"                                    \
+    " CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END," PULSE_END_SQL                                    \
+    " FROM pg_stat_get_wal_receiver();"
+
 enum column {
     ADDRESS,
     SYSTEM_IDENTIFIER,
@@ -127,7 +138,7 @@ void probe_format(const struct probe_memory *memory, uint64_t timeout_ms, char *
     if (!memory->prepared) {
         length = snprintf(ret_sql, size,
                           "SET statement_timeout = %" PRIu64 "; SET plan_cache_mode = force_generic_plan;"
-                          " DEALLOCATE ALL; PREPARE probe (text) AS %s;",
+                          " DEALLOCATE ALL; PREPARE probe (text) AS %s; " PULSES_SQL,
                           timeout_ms, question);
     }
     assert(length >= 0 && (size_t)length < size);
@@ -244,6 +255,37 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
         sender->replay_lsn = lsn(result, row, SENDER_REPLAY_LSN);
     }
     return 0;
+}
+
+/* The pulse leaves out the sessions. They matter only while something is under way, or waits. */
+const char *probe_pulse_sql(const struct probe_memory *memory, const struct observation *observation)
+{
+    if (!memory->prepared || *memory->loaded == '\0' || memory->is_loaded || memory->is_wal_busy ||
+        memory->is_data_busy) {
+        return NULL;
+    }
+    if (!observation->in_recovery) {
+        return probe_has_unflushed(memory, observation) ? NULL : "EXECUTE probe_primary";
+    }
+    const bool has_backlog = observation->receive_lsn > observation->position.lsn;
+    return has_backlog || observation->n_senders > 0 ? NULL : "EXECUTE probe_standby";
+}
+
+bool probe_read_pulse(struct probe_memory *memory, const PGresult *result, struct observation *observation)
+{
+    const uint64_t before = memory->pulse;
+    memory->pulse = 1;
+    for (int row = 0; row < PQntuples(result); row++) {
+        for (int column = 1; column < PQnfields(result) - 1; column++) {
+            memory->pulse = text_hash(text_hash(memory->pulse, PQgetvalue(result, row, column)), "\t");
+        }
+    }
+    /* Without a WAL sender a primary gives no row. */
+    if (memory->pulse != before || PQntuples(result) < 1 || PQnfields(result) < 1) {
+        return false;
+    }
+    observation->receiver_silent_ms = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
+    return true;
 }
 
 bool probe_has_unflushed(const struct probe_memory *memory, const struct observation *observation)

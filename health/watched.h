@@ -8,6 +8,7 @@
 #include "health/lag.h"
 #include "health/probe.h"
 #include "health/transport.h"
+#include "health/turns.h"
 
 struct link {
     struct watched *node; /* NULL: dropped; frees itself when what is owed has been called back. */
@@ -18,6 +19,8 @@ struct link {
     uint64_t asked_ms;
     uint64_t asked_clock_ms; /* The loop's time stands still during a turn, however long that takes. */
     bool waiting;            /* For a callback. */
+    bool wants_pulse;        /* The read under way asks only for that. */
+    uint64_t whole_ms;       /* When a read last asked for everything. */
     bool is_sender;          /* It takes a WAL sender, because clients had all connections. */
     pg_session_cb on_open;
     struct error refusal; /* Of the ordinary login, if it is a sender. */
@@ -33,10 +36,10 @@ struct watched {
     bool is_local; /* On this controller's host. */
     struct link *kept, *fresh, *writer;
     struct detector detector;
-    uint64_t login_ms, write_ms; /* When it was last tried. */
+    struct turns logins, writes; /* The latter also stand for the test of the data. */
     uint64_t flushing_ms;        /* When it last had flushed all its WAL, or more than before. */
     struct storage_round round;
-    uint64_t next_test_ms;
+    uint64_t test_rest_ms, next_test_ms;
     bool worried;
     bool is_stop_expected;
     uint64_t stopped_ms;  /* When such a stop ended the kept connection; 0: a login was answered since. */
@@ -45,6 +48,7 @@ struct watched {
     char state[PROBE_STATE_SIZE]; /* Of the last answer, on whichever connection. */
     uint64_t reread_ms;           /* When a login last had its files read again. */
     uint64_t told_ms;
+    bool was_repeat; /* What was told then. */
     uint64_t answered_clock_ms;
     struct observation observation;
 };
@@ -56,6 +60,8 @@ struct cluster {
     struct settings settings;
     uint64_t alert_until_ms;
     uint64_t stirred_ms; /* See health_quiet_ms(). */
+    uint64_t moved_ms;   /* When the pulse of a node last changed. */
+    uint64_t doubted_ms; /* When this or another controller last found any fault with a node. */
     struct lag_history history;
     struct watched *nodes;
 };
@@ -70,8 +76,10 @@ struct health {
     bool requires_binding;
     uint64_t login_every_ms;
     bool is_follower;
+    uint32_t self_id;
     unsigned n_alerts; /* Clusters that had one at the last tick. */
-    void (*observed)(void *data, const struct observation *observation);
+    void (*observed)(void *data, const struct observation *observation, bool is_repeat);
+    void (*probed)(void *data, const struct turn *turn);
     void (*closed)(void *data);
     void *data;
     struct cluster *clusters;

@@ -66,9 +66,9 @@ int __wrap_raftlog_submit_all(struct raftlog *raftlog, struct raftlog_submit *re
     {                                                                                                        \
         .name = text, .type = FIELD_TYPE_##kind, .size = 600, __VA_ARGS__                                    \
     }
-static const char *const kinds[] = {"observation",   "clock",          "call",        "answer",
-                                    "hooks",         "hooks-done",     "check",       "checked",
-                                    "hooks-prepare", "hooks-prepared", GRANT_MESSAGE, NULL};
+static const char *const kinds[] = {"observation", "clock", "call",    "answer",        "hooks",
+                                    "hooks-done",  "check", "checked", "hooks-prepare", "hooks-prepared",
+                                    GRANT_MESSAGE, "turn",  NULL};
 static const struct field message_fields[] = {
     MEMBER("kind", ENUM, .names = kinds),
     MEMBER("id", I64, ),
@@ -78,6 +78,8 @@ static const struct field message_fields[] = {
     MEMBER("status", I64, ),
     MEMBER("code", I64, ),
     MEMBER("cluster", TEXT, ),
+    MEMBER("node", TEXT, ),
+    MEMBER("probe", I64, ),
     MEMBER("path", TEXT, ),
     MEMBER("query", TEXT, ),
     MEMBER("caller", TEXT, ),
@@ -147,6 +149,7 @@ static void stop(struct daemon *daemon)
     reconcilers_free(daemon->reconcilers);
     everywhere_free(daemon->everywhere);
     peers_free(daemon->peers);
+    health_close(daemon->health, NULL);
     while (uv_loop_alive(daemon->loop)) {
         servers_go_on(daemon->loop);
     }
@@ -169,6 +172,9 @@ static void hear(const struct world *world, uv_loop_t *loop, bool leads, const u
     const struct executor_options options = {
         .loop = loop, .controller = "c1", .group = "g", .passfile = "", .data = daemon, .done = on_done};
     int rv = executor_new(&options, &daemon->executor);
+    assert(rv == ERR_OK);
+    rv = health_new(&(struct health_options){.loop = loop, .controller = "c1", .passfile = "", .sslmode = ""},
+                    &daemon->health);
     assert(rv == ERR_OK);
     rv = daemon_open_parts(daemon);
     assert(rv == ERR_OK);

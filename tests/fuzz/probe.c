@@ -50,6 +50,7 @@ void fuzz_probe(const uint8_t *bytes, size_t length)
             free(told);
         }
         probe_format(&memory, 1000, sql, sizeof sql);
+        (void)probe_read_pulse(&memory, result, &observation);
     }
     struct storage_round round = {0};
     storage_begin(&round, 0);

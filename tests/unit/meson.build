@@ -41,6 +41,7 @@ test('readiness', executable('test_readiness', 'test_readiness.c', 'api_world.c'
 test('api_server', executable('test_api_server', 'test_api_server.c', 'api_world.c',
   dependencies: [api_dep, dependency('libcurl'), cmocka]), suite: 'unit', timeout: 120)
 test('detector', executable('test_detector', 'test_detector.c', dependencies: [health_dep, cmocka]), suite: 'unit')
+test('turns', executable('test_turns', 'test_turns.c', dependencies: [health_dep, cmocka]), suite: 'unit')
 test('health', executable('test_health', 'test_health.c', 'pg_server.c', dependencies: [health_dep, cmocka]),
   suite: 'unit', timeout: 240)
 test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],

@@ -25,11 +25,12 @@ static struct pg_server servers[SERVERS];
 static uv_loop_t loop;
 static struct health *health;
 static struct observation last[SERVERS];
-static unsigned told[SERVERS];
-static unsigned verdicts_seen; /* Of the primary: one bit each. */
-static uint64_t told_ms;       /* Of the primary, last. */
+static unsigned told[SERVERS], repeats[SERVERS];
+static unsigned tests_of_storage; /* That the primary has passed. */
+static unsigned verdicts_seen;    /* Of the primary: one bit each. */
+static uint64_t told_ms;          /* Of the primary, last. */
 
-static const struct settings settings = {
+static struct settings settings = {
     .cluster = "main",
     .login_user = "pgregent",
     .login_dbname = "postgres",
@@ -41,17 +42,25 @@ static const struct settings settings = {
     .postmaster_hung_after_ms = 3000,
 };
 
-static void on_observed(void *data, const struct observation *observation)
+static void on_observed(void *data, const struct observation *observation, bool is_repeat)
 {
     assert_ptr_equal(data, &last);
     assert_string_equal(observation->cluster, "main");
     int node = strcmp(observation->node, "pg1") == 0 ? PRIMARY : STANDBY;
     last[node] = *observation;
     told[node]++;
+    repeats[node] += is_repeat;
     if (node == PRIMARY) {
         verdicts_seen |= 1U << observation->verdict;
         told_ms = clock_now_ms();
     }
+}
+
+static void on_probed(void *data, const struct turn *turn)
+{
+    (void)data;
+    assert_int_equal(turn->kind, TURN_STORAGE); /* A login from the server's own host stands for no other. */
+    tests_of_storage += strcmp(turn->node, "pg1") == 0;
 }
 
 /* The test program's time limit ends a wait that is never over. */
@@ -463,6 +472,57 @@ static void test_r12_answer_that_waited_in_a_stalled_turn_is_that_old(void **sta
     assert_true(seen->answer_took_ms >= STALL_MS);
 }
 
+/* After the next pulse, @command runs on @server. The first answer that was asked for afterwards is in @last. */
+static void change_at_rest(int server, const char *command)
+{
+    const unsigned before = repeats[server];
+    AWAIT(repeats[server] > before);
+    pg_server_run(&servers[server], command);
+    const unsigned n_told = told[server];
+    AWAIT(told[server] > n_told && last[server].answer_age_ms < settings.probe_interval_ms / 2);
+}
+
+static void test_r12_pulse_hides_no_change(void **state)
+{
+    (void)state;
+    settings.write_probe = WRITE_PROBE_ON_DEMAND;
+    watch();
+    change_at_rest(STANDBY, "psql -c \"SELECT pg_wal_replay_pause()\"");
+    assert_true(last[STANDBY].replay_paused);
+    pg_server_run(&servers[STANDBY], "psql -c \"SELECT pg_wal_replay_resume()\"");
+
+    const uint64_t lsn = last[PRIMARY].position.lsn;
+    change_at_rest(
+        PRIMARY,
+        "psql -c \"SELECT pg_logical_emit_message(false, current_user, repeat(current_user, 9999))\"");
+    assert_true(last[PRIMARY].position.lsn > lsn + 9999);
+    settings.write_probe = WRITE_PROBE_ALWAYS;
+    watch();
+}
+
+static void await_tells(unsigned n, bool is_relieved)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if (is_relieved) {
+            health_hear_turn(health, 1, 2, &(struct turn){"main", "pg1", TURN_STORAGE, 0});
+        }
+        const unsigned before = told[PRIMARY];
+        AWAIT(told[PRIMARY] > before);
+    }
+}
+
+static void test_r12_test_of_another_controller_stands_in_while_it_is_told(void **state)
+{
+    (void)state;
+    unsigned before = tests_of_storage;
+    AWAIT(tests_of_storage > before);
+    before = tests_of_storage;
+    await_tells(10, true);
+    assert_int_equal(tests_of_storage, before);
+    await_tells(6, false);
+    assert_true(tests_of_storage > before);
+}
+
 static void test_watching_again_keeps_connections(void **state)
 {
     (void)state;
@@ -535,6 +595,8 @@ int main(void)
         TEST(test_r12_no_connection_slot_left_is_alive),
         TEST(test_r12_own_stall_is_not_the_nodes_silence),
         TEST(test_r12_answer_that_waited_in_a_stalled_turn_is_that_old),
+        TEST(test_r12_pulse_hides_no_change),
+        TEST(test_r12_test_of_another_controller_stands_in_while_it_is_told),
         TEST(test_watching_again_keeps_connections),
         TEST(test_r14_standby_tells_its_timeline_when_it_receives_no_more),
     };
@@ -544,6 +606,7 @@ int main(void)
                                            .sslmode = "prefer",
                                            .login_every_ms = 1000,
                                            .observed = on_observed,
+                                           .probed = on_probed,
                                            .data = &last};
     if (!pg_server_start(
             &servers[PRIMARY],

@@ -56,13 +56,23 @@ static void on_observed(void *data, uint32_t from_id, uint64_t late_ms, const st
     controller->late_ms = late_ms;
 }
 
+static void on_probed(void *data, uint32_t from_id, const struct turn *turn)
+{
+    assert_int_equal(from_id, LEADER);
+    assert_string_equal(turn->node, "pg1");
+    assert_int_equal(turn->kind, TURN_STORAGE);
+    ((struct controller *)data)->late_ms = turn->age_ms;
+}
+
 static struct controller *start(uint32_t id)
 {
     struct controller *controller = calloc(1, sizeof *controller);
     assert_non_null(controller);
     running = controller->membership.self_id = id;
-    controller->peers = peers_new(&(struct peers_options){
-        .membership = &controller->membership, .data = controller, .observed = on_observed});
+    controller->peers = peers_new(&(struct peers_options){.membership = &controller->membership,
+                                                          .data = controller,
+                                                          .observed = on_observed,
+                                                          .probed = on_probed});
     return controller;
 }
 
@@ -110,6 +120,19 @@ static void test_observation_is_as_late_as_the_way_there_and_back_took(void **st
     end(follower);
 }
 
+static void test_turn_counts_from_when_the_probe_began(void **state)
+{
+    (void)state;
+    struct controller *leader = start(LEADER), *follower = start(FOLLOWER);
+    peers_tell_clock(follower->peers);
+    arrive(leader, 0);
+    peers_tell_turn(leader->peers, &(struct turn){"main", "pg1", TURN_STORAGE, 30});
+    arrive(follower, 5000);
+    assert_int_equal(follower->late_ms, 5030);
+    end(leader);
+    end(follower);
+}
+
 /* A release takes a report to mean that its sender has no command under way any more. */
 static void test_r8_who_leads_reports_to_nobody(void **state)
 {
@@ -153,6 +176,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_observation_is_as_late_as_the_way_there_and_back_took),
+        cmocka_unit_test(test_turn_counts_from_when_the_probe_began),
         cmocka_unit_test(test_r8_who_leads_reports_to_nobody),
         cmocka_unit_test(test_call_that_cannot_be_read_in_full_is_refused),
     };

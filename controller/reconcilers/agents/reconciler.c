@@ -52,20 +52,16 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
         return;
     }
     news_read(contact, result, now);
+    if (contact->news.full_since_ms != 0 ||
+        contact->news.server == SERVER_STOPPING) { /* Ticks are rare at rest. */
+        contact->watch->host->stir(contact->watch->host->data, contact->watch->cluster);
+    }
     if (contact->news.full_since_ms != 0 && contact->news.full_ms < FULL_DISK_WAIT_MS) {
         contact->due_ms = now + FULL_DISK_LOOK_MS;
     }
     contact->is_asking = contact->is_rejected = false;
     contact->has_answered = true;
     contact->heard_ms = now;
-}
-
-static uint64_t fingerprint(uint64_t hash, const char *text)
-{
-    for (; *text != '\0'; text++) {
-        hash = (hash ^ (unsigned char)*text) * UINT64_C(0x100000001b3); /* FNV-1a */
-    }
-    return hash;
 }
 
 static json_t *list_peers(const struct watch *watch)
@@ -220,8 +216,8 @@ static void follow_specification(struct watch *watch, const struct record *recor
             (void)snprintf(contact->address, sizeof contact->address, "%s", address);
         }
         (void)snprintf(contact->server, sizeof contact->server, "%s %u", spec->host, spec->port);
-        watch->peers = fingerprint(fingerprint(fingerprint(watch->peers, contact->name), contact->address),
-                                   contact->server);
+        watch->peers =
+            text_hash(text_hash(text_hash(watch->peers, contact->name), contact->address), contact->server);
     }
 }
 

@@ -16,7 +16,19 @@
 enum {
     QUORUM_ELECTIONS = 6, /* Election timeouts without a leader before that is a warning. */
     LEADERSHIP_EVERY_MS = 250,
+    /* The tick while all clusters rest. The core takes ten of TICK_MS without one for a stall. */
+    REST_TICK_MS = 4 * TICK_MS,
+    AWAKE_MS = 3000,
 };
+
+static void wake(struct daemon *daemon)
+{
+    daemon->woken_ms = uv_now(daemon->loop);
+    if (uv_timer_get_repeat(&daemon->tick) == REST_TICK_MS && !daemon->membership.is_stopping) {
+        uv_timer_set_repeat(&daemon->tick, TICK_MS);
+        (void)uv_timer_again(&daemon->tick);
+    }
+}
 
 /* --- From the core: commands. */
 
@@ -25,6 +37,7 @@ static void on_commands(void *data, const struct core *core, struct commands *co
     struct daemon *daemon = data;
     for (unsigned i = 0; i < commands->n; i++) {
         const struct command *command = &commands->list[i];
+        wake(daemon);
         if (command->kind == COMMAND_REPLY) {
             requests_reply(&daemon->requests, command->id, command->code, commands_answer(commands, command));
         } else if (command->kind == COMMAND_PROPOSE) {
@@ -91,6 +104,7 @@ static void on_command_done(void *data, const char *cluster, uint64_t id, int co
 static void on_apply(void *data, uint64_t index, const void *bytes, size_t length)
 {
     struct daemon *daemon = data;
+    wake(daemon);
     machine_apply(&daemon->clusters, index, bytes, length);
     for (unsigned i = 0; i < daemon->clusters.n_cores; i++) {
         const struct core *core = daemon->clusters.cores[i];
@@ -141,6 +155,7 @@ static void take_role(struct daemon *daemon, bool is_elected, uint64_t term, uin
 {
     bool is_leader = is_elected && daemon->clusters.format >= FORMAT_OF_CORE;
     log_role(daemon, is_leader, term, leader_id);
+    wake(daemon);
     bool was_leader = daemon->membership.is_leader;
     bool is_new = is_leader != was_leader || (is_leader && term != daemon->membership.term);
     daemon->membership.is_leader = is_leader;
@@ -282,9 +297,7 @@ static void on_reported(void *data, uint32_t from_id, uint64_t late_ms, const st
 {
     struct daemon *daemon = data;
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
-    if (daemon->membership.is_leader) {
-        health_heed(daemon->health, observation);
-    }
+    health_heed(daemon->health, observation, daemon->membership.is_leader);
     if (core != NULL) {
         delegation_observe(&daemon->delegation, core, from_id, observation);
         clusters_feed(&daemon->clusters, core,
@@ -293,6 +306,12 @@ static void on_reported(void *data, uint32_t from_id, uint64_t late_ms, const st
                                       .late_ms = late_ms,
                                       .observation = observation});
     }
+}
+
+static void on_turn_heard(void *data, uint32_t from_id, const struct turn *turn)
+{
+    struct daemon *daemon = data;
+    health_hear_turn(daemon->health, daemon->membership.self_id, from_id, turn);
 }
 
 static void on_called(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
@@ -341,9 +360,12 @@ static void on_other_message(void *data, uint32_t from_id, const char *kind, con
 
 /* --- From the probes. */
 
-static void on_observed(void *data, const struct observation *observation)
+static void on_observed(void *data, const struct observation *observation, bool is_repeat)
 {
     struct daemon *daemon = data;
+    if (!health_is_resting(daemon->health)) {
+        wake(daemon);
+    }
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
     if (core != NULL && daemon->membership.raftlog != NULL) {
         delegation_observe(&daemon->delegation, core, DISTANCE_OWN, observation);
@@ -351,7 +373,17 @@ static void on_observed(void *data, const struct observation *observation)
                       &(struct event){.kind = EVENT_OBSERVED,
                                       .controller = daemon->membership.self_id,
                                       .observation = observation});
-        peers_tell_observation(daemon->peers, observation);
+        if (!is_repeat) {
+            peers_tell_observation(daemon->peers, observation);
+        }
+    }
+}
+
+static void on_probed(void *data, const struct turn *turn)
+{
+    struct daemon *daemon = data;
+    if (daemon->membership.raftlog != NULL) {
+        peers_tell_turn(daemon->peers, turn);
     }
 }
 
@@ -439,6 +471,11 @@ static void on_tick(uv_timer_t *timer)
     if (!clusters_are_recovering(&daemon->clusters, NULL) && heap_trim(clock_now_ms())) {
         clusters_trim(&daemon->clusters);
     }
+    if (daemon->membership.leader_id == 0 || !health_is_resting(daemon->health)) {
+        wake(daemon);
+    } else if (uv_now(daemon->loop) - daemon->woken_ms >= AWAKE_MS) {
+        uv_timer_set_repeat(timer, REST_TICK_MS);
+    }
 }
 
 /* --- Life. */
@@ -516,6 +553,7 @@ int daemon_open_parts(struct daemon *daemon)
                                                             .membership = membership,
                                                             .data = daemon,
                                                             .observed = on_reported,
+                                                            .probed = on_turn_heard,
                                                             .called = on_called,
                                                             .other = on_other_message});
     if (peers == NULL) {
@@ -571,6 +609,7 @@ static int open_all(struct daemon *daemon, bool bootstrap, bool recover, struct 
                                           .sslmode = config->postgres_sslmode,
                                           .requires_binding = requires_binding,
                                           .observed = on_observed,
+                                          .probed = on_probed,
                                           .data = daemon};
     int rv = health_new(&health, &daemon->health);
     if (rv != ERR_OK) {

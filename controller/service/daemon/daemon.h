@@ -52,6 +52,7 @@ struct daemon {
     struct preflights preflights;
     struct api_parts api_parts;
     uv_timer_t tick;
+    uint64_t woken_ms;     /* When something last happened that ticks may have to follow up. */
     char group[NAME_SIZE]; /* Id of the Raft group. */
     struct quorum_story quorum_story;
     struct raftlog_change farewell;

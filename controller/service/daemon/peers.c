@@ -96,6 +96,13 @@ void peers_tell_observation(struct peers *peers, const struct observation *obser
                               fields_encode(&observation_schema, observation)));
 }
 
+void peers_tell_turn(struct peers *peers, const struct turn *turn)
+{
+    tell_all(peers, json_pack("{s:s, s:I, s:O, s:s, s:s, s:i}", "kind", "turn", "clock_ms",
+                              (json_int_t)(clock_now_ms() - turn->age_ms), "ahead_ms", peers->ahead_ms,
+                              "cluster", turn->cluster, "node", turn->node, "probe", (int)turn->kind));
+}
+
 void peers_tell_clock(struct peers *peers)
 {
     uint64_t now_ms = clock_now_ms();
@@ -300,6 +307,16 @@ static void take_observation(struct peers *peers, uint32_t from_id, const json_t
     peers->options.observed(peers->options.data, from_id, lateness(peers, json), &observation);
 }
 
+static void take_turn(const struct peers *peers, uint32_t from_id, const json_t *json)
+{
+    const uint64_t kind = json_count_at(json, "probe");
+    if (kind < TURN_NR) {
+        peers->options.probed(peers->options.data, from_id,
+                              &(struct turn){json_text_at(json, "cluster"), json_text_at(json, "node"),
+                                             (enum turn_kind)kind, lateness(peers, json)});
+    }
+}
+
 void peers_take(struct peers *peers, uint32_t from_id, const void *bytes, size_t length)
 {
     json_t *json = json_loadb(bytes, length, 0, NULL);
@@ -308,6 +325,8 @@ void peers_take(struct peers *peers, uint32_t from_id, const void *bytes, size_t
         log_debug("peer.unreadable", "from=%u message=\"no kind\"", from_id);
     } else if (strcmp(kind, "observation") == 0) {
         take_observation(peers, from_id, json);
+    } else if (strcmp(kind, "turn") == 0) {
+        take_turn(peers, from_id, json);
     } else if (strcmp(kind, "clock") == 0) {
         take_clock(peers, from_id, json);
         take_hearsay(peers, from_id, json);

@@ -10,6 +10,7 @@
 #include "controller/core/core.h"
 #include "controller/service/api/api.h"
 #include "controller/service/daemon/membership.h"
+#include "health/health.h"
 
 struct peers;
 
@@ -19,6 +20,8 @@ struct peers_options {
     void *data;
     /* Another controller's observation, which was under way for @late_ms at most. */
     void (*observed)(void *data, uint32_t from_id, uint64_t late_ms, const struct observation *observation);
+    void (*probed)(void *data, uint32_t from_id,
+                   const struct turn *turn); /* Its age includes the way here. */
     /* A call that a follower has passed on; like api_handle(). */
     void (*called)(void *data, const struct api_call *call, api_answer_cb done, void *ctx);
     /* A message of any other kind: what another part sent with peers_send(), or a later release. */
@@ -36,6 +39,9 @@ int peers_send(struct peers *peers, uint32_t to_id, json_t *json);
 /* To all others, unless this controller leads: whoever succeeds a leader does so without it, and a release
  * takes a report to mean that its sender does not lead (R8). */
 void peers_tell_observation(struct peers *peers, const struct observation *observation);
+
+/* To all others. An earlier release passes it over, and probes by itself. */
+void peers_tell_turn(struct peers *peers, const struct turn *turn);
 
 /* With every tick: so that what the others observe does not count as newer than it is. */
 void peers_tell_clock(struct peers *peers);
