@@ -83,15 +83,18 @@ static const char question[] =
     " AS sender ON true";
 static_assert(SENDERS_MAX == 16, "the LIMIT above");
 
-/* The first column is no part of the pulse. The last makes the answer fill a packet, as a whole one does. */
-#define PULSE_END_SQL " pg_conf_load_time(), repeat(' ', 1500)"
-#define PULSES_SQL                                                                                                        \
-    "PREPARE probe_primary AS SELECT 0, pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"                         \
-    " pid, state, sync_priority, flush_lsn, replay_lsn," PULSE_END_SQL " FROM pg_stat_get_wal_senders();"                 \
-    " PREPARE probe_standby AS SELECT abs(date_part('epoch', clock_timestamp() - last_msg_receipt_time) * 1000)::bigint," \
-    " pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(), pid, status, received_tli,"                                    \
-    " CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END," PULSE_END_SQL                                    \
-    " FROM pg_stat_get_wal_receiver();"
+/* The first column is no part of the pulse. The last makes the answer fill a packet, as a whole one does. Both are run at
+ * once, since planning them later could wait for a locked catalog. */
+#define PULSE_END_SQL " pg_conf_load_time()::text, repeat(' ', 1500)"
+static const char pulses[] =
+    "PREPARE probe_primary AS SELECT 0, pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"
+    " pid, state, sync_priority, flush_lsn, replay_lsn," PULSE_END_SQL
+    " FROM pg_stat_get_wal_senders() WHERE NOT pg_is_in_recovery();"
+    " PREPARE probe_standby AS SELECT"
+    " abs(date_part('epoch', clock_timestamp() - last_msg_receipt_time) * 1000)::bigint,"
+    " pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(), pid, status, received_tli,"
+    " CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() END," PULSE_END_SQL
+    " FROM pg_stat_get_wal_receiver(); EXECUTE probe_primary; EXECUTE probe_standby";
 
 enum column {
     ADDRESS,
@@ -138,8 +141,8 @@ void probe_format(const struct probe_memory *memory, uint64_t timeout_ms, char *
     if (!memory->prepared) {
         length = snprintf(ret_sql, size,
                           "SET statement_timeout = %" PRIu64 "; SET plan_cache_mode = force_generic_plan;"
-                          " DEALLOCATE ALL; PREPARE probe (text) AS %s; " PULSES_SQL,
-                          timeout_ms, question);
+                          " DEALLOCATE ALL; PREPARE probe (text) AS %s; %s;",
+                          timeout_ms, question, pulses);
     }
     assert(length >= 0 && (size_t)length < size);
     /* Now and then the query fills a packet, as the answer does. A wrong MTU lets smaller ones through. */
