@@ -215,7 +215,8 @@ void worker_main(void)
     read_request(&job, request);
     const struct verb *verb = find_verb(job.verb);
     bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
-    if (settles && config.log_level == LOG_LEVEL_INFO) { /* It mostly finds nothing to do. */
+    /* These mostly find nothing to do. */
+    if ((settles || strcmp(job.verb, "certificates") == 0) && config.log_level == LOG_LEVEL_INFO) {
         log_configure(LOG_LEVEL_WARNING, config.log_format == AGENT_LOG_JSON);
     }
     log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,
