@@ -226,6 +226,7 @@ const char *undo_users(const char *text, bool keeps_roles)
 static bool is_own_pooler_setting(const char *key, const char *value)
 {
     static const char written[] =
+        "log_connections=0,log_disconnections=0,"
         "listen_addr=*,pool_mode=transaction,max_client_conn=800,ignore_startup_parameters=extra_float_digits,"
         "auth_type=hba,auth_type=scram-sha-256,auth_type=md5,client_tls_sslmode=require,server_tls_sslmode=prefer,"
         "server_tls_sslmode=require,server_tls_sslmode=verify-ca,server_login_retry=1,listen_backlog=4096,"

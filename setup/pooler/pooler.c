@@ -72,6 +72,9 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"listen_addr", "*", false},
         {"pool_mode", "transaction", false},
         {"ignore_startup_parameters", "extra_float_digits", false}, /* JDBC sends it. */
+        /* Or the test of the path would fill an idle log. A login that fails is still logged. */
+        {"log_connections", "0", false},
+        {"log_disconnections", "0", false},
         {"auth_type", setup->bundle.client_method, false},
         {"client_tls_sslmode", "require", false},
         {"client_tls_cert_file", TLS_DIR "/server.crt", false},

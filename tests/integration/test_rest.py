@@ -9,6 +9,7 @@ from lab.waits import NotYet, wait_for
 
 pytestmark = pytest.mark.on_request
 
+LOG = "/var/log/postgresql/pgbouncer.log"
 ROUTES = "/etc/pgbouncer/pgregent/databases.ini"
 WRITTEN = "SELECT pg_current_wal_insert_lsn() || ' ' || pg_snapshot_xmax(pg_current_snapshot())"
 
@@ -21,8 +22,7 @@ def wait_rest(site):
     def has_rested():
         nonlocal traces, since
         now = [site.machines[0].value(WRITTEN),
-               *(machine.path("/var/log/postgresql/pgbouncer.log").read_text().count("login attempt")
-                 for machine in site.machines)]
+               *(machine.path(LOG).read_text().count("login attempt") for machine in site.machines)]
         if now != traces:
             traces, since = now, time.monotonic()
         if time.monotonic() - since < 18:
@@ -36,6 +36,10 @@ def test_what_ends_the_rest_is_noticed_as_soon_as_in_a_busy_cluster(lab):
     db1 = site.machines[0]
     for database in ("template1", "postgres", "app"):  # Or autovacuum would write.
         db1.sql("VACUUM ANALYZE", database)
+    for machine in site.machines:  # For wait_rest().
+        assert "login attempt" not in machine.run(f"sed -n /user=pgregent_probe/p {LOG}")
+        machine.run("sed -i 's/^log_connections = 0/log_connections = 1/' /etc/pgbouncer/pgbouncer.ini"
+                    " && systemctl reload pgbouncer")
 
     # Only the leader tests the path, and only this host's hook can correct the route.
     wait_rest(site)
