@@ -35,17 +35,15 @@ static const char greeting[] =
     " SET default_transaction_read_only = off; SET log_statement = none; SET log_min_error_statement = panic;"
     " SET log_min_duration_statement = -1; SET log_min_duration_sample = -1;"
     " SET log_transaction_sample_rate = 0; SET debug_print_parse = off; SET track_activities = off;"
-    " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none";
-
-enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, SETTINGS, COLUMN_NR };
-static const char state_sql[] =
-    "SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
+    " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none;"
+    " PREPARE roles AS SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
     "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
     " substring(shobj_description(oid, 'pg_authid') FROM '^" COMMENT "([0-9]{1,15})$'),"
     " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END,"
     " (SELECT s.xmin FROM pg_db_role_setting s WHERE setrole = pg_authid.oid AND setdatabase = 0)"
     " FROM pg_authid WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE
     "') ORDER BY rolname";
+enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, SETTINGS, COLUMN_NR };
 
 struct state {
     bool exists[ROLE_NR];
@@ -305,7 +303,7 @@ void own_roles_tick(const struct agent *agent)
         return;
     }
     roles.is_busy = true;
-    asker_ask_local(&roles.asker, &agent->config, NULL, state_sql, on_state);
+    asker_ask_local(&roles.asker, &agent->config, NULL, "EXECUTE roles", on_state);
 }
 
 bool own_roles_are_locked_out(void)

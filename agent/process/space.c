@@ -1,4 +1,7 @@
-/* The free space of the data directory's disk. A thread asks for it, because a network file system can hang. */
+/* The free space of the data directory's disk. A thread asks for it, because a network file system can hang. It has
+ * its own clock, which spares the loop two wake-ups for each look. */
+#include <stdlib.h>
+#include <string.h>
 #include <sys/statvfs.h>
 
 #include "agent/files.h"
@@ -11,14 +14,17 @@ struct space {
     uint64_t free_bytes, total_bytes;
 };
 
+struct disks {
+    struct space data, wal;
+    uint64_t full_since_ms, full_ms; /* 0 while the data directory has room. */
+};
+
 static struct {
-    uv_timer_t timer;
-    uv_work_t work;
-    bool is_asking;
+    const struct agent *agent;
+    uv_mutex_t lock; /* For the rest. It is never held while a disk is asked. */
     char data[PATH_SIZE_MAX];
-    struct space asked[2], known[2];  /* The data directory, and its pg_wal. */
-    uint64_t known_ms, full_since_ms; /* The latter is 0 while the data directory has room. */
-} disks;
+    struct disks disks;
+} shared;
 
 static struct space measure(const char *path)
 {
@@ -32,56 +38,59 @@ static struct space measure(const char *path)
                           .total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize};
 }
 
-static void ask(uv_work_t *work)
+static void watch(void *unused)
 {
-    (void)work;
-    disks.asked[0] = measure(disks.data);
-    disks.asked[1] = measure(TEXT("%s/pg_wal", disks.data));
-}
-
-static void on_answer(uv_work_t *work, int status)
-{
-    (void)work;
-    (void)status;
-    disks.known[0] = disks.asked[0];
-    disks.known[1] = disks.asked[1];
-    disks.is_asking = false;
-    disks.known_ms = clock_now_ms();
-    if (!disks.known[0].is_known || disks.known[0].free_bytes >= FULL_DISK_BYTES) {
-        disks.full_since_ms = 0;
-    } else if (disks.full_since_ms == 0) {
-        disks.full_since_ms = disks.known_ms;
+    char data[PATH_SIZE_MAX];
+    (void)unused;
+    for (;; uv_sleep(FULL_DISK_LOOK_MS)) {
+        uv_mutex_lock(&shared.lock);
+        (void)memcpy(data, shared.data, sizeof data);
+        struct disks disks = shared.disks;
+        uv_mutex_unlock(&shared.lock);
+        disks.data = measure(data);
+        disks.wal = measure(TEXT("%s/pg_wal", data));
+        const uint64_t now = clock_now_ms();
+        const bool is_full = disks.data.is_known && disks.data.free_bytes < FULL_DISK_BYTES;
+        disks.full_since_ms = !is_full ? 0 : disks.full_since_ms != 0 ? disks.full_since_ms : now;
+        disks.full_ms = is_full ? now - disks.full_since_ms : 0;
+        uv_mutex_lock(&shared.lock);
+        shared.disks = disks;
+        uv_mutex_unlock(&shared.lock);
     }
 }
 
-static void on_tick(uv_timer_t *timer)
+/* It also tells the thread where the data directory is, which a reload may have changed. */
+static struct disks exchange(void)
 {
-    const struct agent *agent = timer->data;
-    if (!disks.is_asking) {
-        (void)text_format(disks.data, sizeof disks.data, "%s", agent->config.data_dir);
-        disks.is_asking = uv_queue_work(agent->loop, &disks.work, ask, on_answer) == 0;
-    }
+    uv_mutex_lock(&shared.lock);
+    (void)text_format(shared.data, sizeof shared.data, "%s", shared.agent->config.data_dir);
+    const struct disks disks = shared.disks;
+    uv_mutex_unlock(&shared.lock);
+    return disks;
 }
 
 void space_start(struct agent *agent)
 {
-    (void)uv_timer_init(agent->loop, &disks.timer);
-    disks.timer.data = agent;
-    (void)uv_timer_start(&disks.timer, on_tick, 0, FULL_DISK_LOOK_MS);
+    uv_thread_t thread;
+    shared.agent = agent;
+    (void)text_format(shared.data, sizeof shared.data, "%s", agent->config.data_dir);
+    if (uv_mutex_init(&shared.lock) != 0 || uv_thread_create(&thread, watch, NULL) != 0) {
+        abort();
+    }
 }
 
 bool space_is_below(uint64_t bytes)
 {
-    return (disks.known[0].is_known && disks.known[0].free_bytes < bytes) ||
-           (disks.known[1].is_known && disks.known[1].free_bytes < bytes);
+    const struct disks disks = exchange();
+    return (disks.data.is_known && disks.data.free_bytes < bytes) ||
+           (disks.wal.is_known && disks.wal.free_bytes < bytes);
 }
 
 json_t *space_describe(void)
 {
-    const struct space *data = &disks.known[0];
-    const uint64_t full_ms = disks.full_since_ms == 0 ? 0 : disks.known_ms - disks.full_since_ms;
-    return !data->is_known
+    const struct disks disks = exchange();
+    return !disks.data.is_known
                ? NULL
-               : json_pack("{s:I, s:I, s:I}", "free_bytes", (json_int_t)data->free_bytes, "total_bytes",
-                           (json_int_t)data->total_bytes, "full_ms", (json_int_t)full_ms);
+               : json_pack("{s:I, s:I, s:I}", "free_bytes", (json_int_t)disks.data.free_bytes, "total_bytes",
+                           (json_int_t)disks.data.total_bytes, "full_ms", (json_int_t)disks.full_ms);
 }
