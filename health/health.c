@@ -405,8 +405,19 @@ static void on_read(struct pg_query *query, const struct error *err)
     }
 }
 
+/* The server's files are read again with each login, unless the cluster has rested since. */
+static void reread_files(struct watched *node, bool is_login)
+{
+    if (node->kept != NULL && ((is_login && node->cluster->stirred_ms >= node->reread_ms) ||
+                               loop_ms(node) - node->reread_ms >= node->cluster->health->login_every_ms)) {
+        node->reread_ms = loop_ms(node);
+        node->kept->memory.loaded[0] = '\0';
+    }
+}
+
 static void ask_read(struct watched *node)
 {
+    reread_files(node, false);
     struct link *kept = node->kept;
     char sql[PROBE_SQL_SIZE];
     const char *pulse =
@@ -506,25 +517,15 @@ static void on_login(struct pg_session *session, void *data, const struct error 
         drop_link(&node->fresh);
     }
     judge(node, false);
-    if (err == NULL && !node->observation.in_recovery && !node->is_local) {
+    if (err == NULL && !node->is_local) {
         end_turn(node, TURN_LOGIN, &node->logins);
-    }
-}
-
-/* With each login of any controller; at rest, only as often as a standby's. */
-static void reread_files(struct watched *node)
-{
-    if (node->kept != NULL && (node->cluster->stirred_ms >= node->reread_ms ||
-                               loop_ms(node) - node->reread_ms >= node->cluster->health->login_every_ms)) {
-        node->reread_ms = loop_ms(node);
-        node->kept->memory.loaded[0] = '\0';
     }
 }
 
 static void log_in(struct watched *node)
 {
     node->logins.own_ms = loop_ms(node);
-    reread_files(node);
+    reread_files(node, true);
     detector_asked(&node->detector, QUESTION_LOGIN, loop_ms(node));
     open_link(node, &node->fresh, on_login);
 }
@@ -893,7 +894,7 @@ void health_hear_turn(struct health *health, uint32_t self_id, uint32_t from_id,
     const uint64_t began_ms = loop_ms(node) - turn->age_ms;
     turns_hear(turn->kind == TURN_LOGIN ? &node->logins : &node->writes, from_id, began_ms);
     if (turn->kind == TURN_LOGIN) {
-        reread_files(node);
+        reread_files(node, !node->observation.in_recovery);
     } else if (node->test_rest_ms > TEST_EVERY_MS && pace_is_calm(node->cluster)) {
         node->next_test_ms =
             began_ms + node->test_rest_ms - TEST_EVERY_MS; /* Its next round is within the rest. */

@@ -15,7 +15,9 @@ enum {
     /* Each login to a server that is starting or stopping forks a process, which delays it. */
     REFUSED_LOGIN_EVERY_MS = 200,
     REST_AFTER_MS = 3000,
-    WHOLE_READ_EVERY_MS = 5000, /* For what the pulse leaves out. */
+    OWN_EVERY_MS = 30000, /* While the other controllers' probes stand in. */
+    OWN_AT_REST_EVERY_MS = 120000,
+    WHOLE_READ_EVERY_MS = 10000, /* For what the pulse leaves out. */
 };
 
 bool pace_is_calm(const struct cluster *cluster)
@@ -147,19 +149,29 @@ static uint64_t login_pace_ms(const struct watched *node, uint64_t now)
     return login_pace;
 }
 
+static bool is_due(const struct watched *node, const struct turns *turns, bool takes_turn, uint64_t period_ms,
+                   uint64_t now)
+{
+    const struct cluster *cluster = node->cluster;
+    return turns_is_due(turns, takes_turn ? cluster->health->self_id : 0, period_ms,
+                        pace_is_resting(cluster) ? OWN_AT_REST_EVERY_MS : OWN_EVERY_MS, now);
+}
+
 /* A login from the server's own host says nothing about the way there, so that controller takes no turn. */
 bool pace_wants_login(const struct watched *node, uint64_t now)
 {
     const uint64_t pace = login_pace_ms(node, now);
-    return pace == PRIMARY_LOGIN_EVERY_MS && pace_is_calm(node->cluster)
-               ? turns_is_due(&node->logins, node->is_local ? 0 : node->cluster->health->self_id, pace, now)
+    const bool is_shared =
+        node->observation.in_recovery ? pace_is_resting(node->cluster) : pace_is_calm(node->cluster);
+    return is_shared && pace >= PRIMARY_LOGIN_EVERY_MS
+               ? is_due(node, &node->logins, !node->is_local, pace, now)
                : now - node->logins.own_ms >= pace;
 }
 
 bool pace_wants_test(const struct watched *node, bool needs_own, uint64_t now)
 {
     return !needs_own && node->writer != NULL && node->detector.is_tested && pace_is_calm(node->cluster)
-               ? turns_is_due(&node->writes, node->cluster->health->self_id, TEST_EVERY_MS, now)
+               ? is_due(node, &node->writes, true, TEST_EVERY_MS, now)
                : now - node->writes.own_ms >= TEST_EVERY_MS;
 }
 

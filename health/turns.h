@@ -10,9 +10,8 @@
 #include <stdint.h>
 
 enum {
-    TURN_LEAD_MS = 250,        /* The caller asks at least this often. */
-    TURN_OTHERS_MAX = 6,       /* Of a group that is exchanging two of its five members. */
-    TURN_OWN_EVERY_MS = 30000, /* A controller probes at least so often, for a fault that only it meets. */
+    TURN_LEAD_MS = 250,  /* The caller asks at least this often. */
+    TURN_OTHERS_MAX = 6, /* Of a group that is exchanging two of its five members. */
 };
 
 struct turns {
@@ -26,7 +25,9 @@ struct turns {
 /* The controller @id began a probe at @at_ms, which has succeeded. */
 void turns_hear(struct turns *turns, uint32_t id, uint64_t at_ms);
 
-/* @self_id: 0 for a controller whose probe does not stand for the others', and which therefore takes no turn. */
-bool turns_is_due(const struct turns *turns, uint32_t self_id, uint64_t period_ms, uint64_t now_ms);
+/* @self_id: 0 for a controller whose probe does not stand for the others', and which therefore takes no turn.
+ * @own_every_ms: it probes at least so often, for a fault that only it meets. */
+bool turns_is_due(const struct turns *turns, uint32_t self_id, uint64_t period_ms, uint64_t own_every_ms,
+                  uint64_t now_ms);
 
 #endif

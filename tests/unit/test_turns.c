@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-enum { CONTROLLERS = 3, PERIOD_MS = 4000, PROBE_MS = 30, MINUTE_MS = 60000 };
+enum { CONTROLLERS = 3, PERIOD_MS = 4000, OWN_EVERY_MS = 30000, PROBE_MS = 30, MINUTE_MS = 60000 };
 
 struct group {
     uint64_t now_ms;
@@ -27,7 +27,7 @@ static void run(struct group *group, uint64_t duration_ms)
         for (uint32_t id = 1; id <= CONTROLLERS; id++) {
             struct member *it = &group->members[id - 1];
             if (group->now_ms % TURN_LEAD_MS == it->phase_ms &&
-                turns_is_due(&it->turns, it->is_local ? 0 : id, PERIOD_MS, group->now_ms)) {
+                turns_is_due(&it->turns, it->is_local ? 0 : id, PERIOD_MS, OWN_EVERY_MS, group->now_ms)) {
                 it->turns.own_ms = group->now_ms;
                 it->n_probes++;
             }
@@ -85,7 +85,7 @@ static void test_controller_on_the_servers_host_takes_no_turn_but_still_probes(v
     group.members[0].is_local = true;
     run(&group, MINUTE_MS);
     run(&group, MINUTE_MS);
-    assert_int_equal(group.members[0].n_probes, MINUTE_MS / TURN_OWN_EVERY_MS);
+    assert_int_equal(group.members[0].n_probes, MINUTE_MS / OWN_EVERY_MS);
     assert_in_range(group.members[1].n_probes, 8, 9);
     assert_in_range(group.members[2].n_probes, 8, 9);
 }

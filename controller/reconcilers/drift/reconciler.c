@@ -16,7 +16,7 @@
 
 enum {
     EVERY_MS = 15000,
-    REST_MS = 60000,     /* Only an edit that is not reloaded goes unseen by the probes. */
+    REST_MS = 180000,    /* Only an edit that is not reloaded goes unseen by the probes. */
     LEAST_GAP_MS = 1000, /* Between two periodic looks, over all clusters. */
     SETTLE_MS = 2000,    /* After a promotion, the clients log in first. */
 };
