@@ -59,3 +59,15 @@ def test_what_ends_the_rest_is_noticed_as_soon_as_in_a_busy_cluster(lab):
     db1.sql("REVOKE EXECUTE ON FUNCTION pg_reload_conf FROM pgregent")
     wait_for(lambda: "pg_reload_conf" in db1.status()["failover_ready"]["reason"], "the grant is missed", timeout=15,
              every=0.5)
+
+
+@pytest.mark.parametrize("fault", ["without_processes", "losing_new_connections", "losing_large_packets"])
+def test_primary_at_rest_is_replaced_for_what_only_a_login_or_a_full_packet_meets(lab, fault):
+    """No client is there to end the rest."""
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    pulses = "SELECT count(*) FROM pg_stat_activity WHERE query = 'EXECUTE probe_primary'"
+    wait_for(lambda: db1.value(pulses) == 3, "all controllers ask only for the pulse", timeout=90, every=0.5)
+    with getattr(site, fault)(db1):
+        wait_for(lambda: not all(machine.value("SELECT pg_is_in_recovery()") for machine in (db2, db3)),
+                 "a standby is promoted", timeout=60, every=0.5)
