@@ -13,6 +13,7 @@ static uint64_t now_ms, ahead_ms[] = {[LEADER] = 5000000, [FOLLOWER] = 77000};
 static uint32_t running; /* Whose clock is looked at. */
 static char message[4096];
 static size_t message_length;
+static uint32_t last_receiver;
 
 uint64_t __wrap_clock_now_ms(void);
 unsigned __wrap_raftlog_members(struct raftlog *raftlog, struct raftlog_member *ret_members, unsigned max);
@@ -33,7 +34,8 @@ unsigned __wrap_raftlog_members(struct raftlog *raftlog, struct raftlog_member *
 
 int __wrap_raftlog_send(struct raftlog *raftlog, uint32_t to_id, const void *bytes, size_t length)
 {
-    (void)raftlog, (void)to_id;
+    (void)raftlog;
+    last_receiver = to_id;
     assert_true(length <= sizeof message);
     (void)memcpy(message, bytes, length);
     message_length = length;
@@ -96,8 +98,8 @@ static void test_observation_is_as_late_as_the_way_there_and_back_took(void **st
     struct controller *leader = start(LEADER), *follower = start(FOLLOWER);
     const struct observation observation = {.cluster = "main", .node = "pg1", .answered = true};
 
-    peers_tell_observation(follower->peers,
-                           &observation); /* It was told nothing yet, like an older release. */
+    peers_tell_observation(follower->peers, &observation,
+                           false); /* It was told nothing yet, like an older release. */
     arrive(leader, 40);
     assert_int_equal(leader->n_observed, 1);
     assert_int_equal(leader->late_ms, 0);
@@ -105,14 +107,14 @@ static void test_observation_is_as_late_as_the_way_there_and_back_took(void **st
     peers_tell_clock(leader->peers);
     arrive(follower, 40);
     now_ms += 700;
-    peers_tell_observation(follower->peers, &observation);
+    peers_tell_observation(follower->peers, &observation, false);
     arrive(leader, 800);
     assert_int_equal(leader->late_ms, 840);
 
     end(leader);
     ahead_ms[LEADER] = 0; /* Its machine was started anew, and nobody has heard from it since. */
     leader = start(LEADER);
-    peers_tell_observation(follower->peers, &observation);
+    peers_tell_observation(follower->peers, &observation, false);
     arrive(leader, 40);
     assert_int_equal(leader->n_observed, 1);
     assert_int_equal(leader->late_ms, 0);
@@ -133,6 +135,20 @@ static void test_turn_counts_from_when_the_probe_began(void **state)
     end(follower);
 }
 
+static void test_at_rest_only_a_leader_is_told_if_there_is_one(void **state)
+{
+    (void)state;
+    struct controller *follower = start(FOLLOWER);
+    const struct observation observation = {.cluster = "main", .node = "pg1"};
+    follower->membership.leader_id = 7;
+    peers_tell_observation(follower->peers, &observation, true);
+    assert_int_equal(last_receiver, 7);
+    follower->membership.leader_id = 0;
+    peers_tell_observation(follower->peers, &observation, true);
+    assert_int_equal(last_receiver, LEADER);
+    end(follower);
+}
+
 /* A release takes a report to mean that its sender has no command under way any more. */
 static void test_r8_who_leads_reports_to_nobody(void **state)
 {
@@ -141,11 +157,11 @@ static void test_r8_who_leads_reports_to_nobody(void **state)
     const struct observation observation = {.cluster = "main", .node = "pg1", .answered = true};
     message_length = 0;
     controller->membership.is_leader = true;
-    peers_tell_observation(controller->peers, &observation);
+    peers_tell_observation(controller->peers, &observation, false);
     assert_int_equal(message_length, 0);
 
     controller->membership.is_leader = false;
-    peers_tell_observation(controller->peers, &observation);
+    peers_tell_observation(controller->peers, &observation, false);
     assert_int_not_equal(message_length, 0);
     end(controller);
 }
@@ -177,6 +193,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_observation_is_as_late_as_the_way_there_and_back_took),
         cmocka_unit_test(test_turn_counts_from_when_the_probe_began),
+        cmocka_unit_test(test_at_rest_only_a_leader_is_told_if_there_is_one),
         cmocka_unit_test(test_r8_who_leads_reports_to_nobody),
         cmocka_unit_test(test_call_that_cannot_be_read_in_full_is_refused),
     };

@@ -363,7 +363,8 @@ static void on_other_message(void *data, uint32_t from_id, const char *kind, con
 static void on_observed(void *data, const struct observation *observation, bool is_repeat)
 {
     struct daemon *daemon = data;
-    if (!health_is_resting(daemon->health)) {
+    const bool is_at_rest = health_is_resting(daemon->health);
+    if (!is_at_rest) {
         wake(daemon);
     }
     struct core *core = clusters_find(&daemon->clusters, observation->cluster);
@@ -374,7 +375,7 @@ static void on_observed(void *data, const struct observation *observation, bool 
                                       .controller = daemon->membership.self_id,
                                       .observation = observation});
         if (!is_repeat) {
-            peers_tell_observation(daemon->peers, observation);
+            peers_tell_observation(daemon->peers, observation, is_at_rest);
         }
     }
 }

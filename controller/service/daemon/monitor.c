@@ -20,8 +20,8 @@ enum {
     NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
     HOOKS_EVERY_MS = 15000,
     /* While the cluster is at rest. The leader's result is the one in use, and a new leader checks at once. */
-    NODES_REST_MS = 60000,
-    FOLLOWER_REST_MS = 180000,
+    NODES_REST_MS = 120000,
+    FOLLOWER_REST_MS = 300000,
     HOOKS_REST_MS = 300000,
     RETRY_MS = 3000, /* While something is wrong, so that a fix is noticed soon. */
     /* Between two checks of one kind, over all clusters. An overload makes verdicts change, and each change

@@ -86,14 +86,20 @@ static void tell_all(const struct peers *peers, json_t *json)
     free(text);
 }
 
-void peers_tell_observation(struct peers *peers, const struct observation *observation)
+void peers_tell_observation(struct peers *peers, const struct observation *observation, bool is_at_rest)
 {
-    if (peers->options.membership->is_leader) {
+    const struct membership *membership = peers->options.membership;
+    if (membership->is_leader) {
         return;
     }
-    tell_all(peers, json_pack("{s:s, s:I, s:O, s:o}", "kind", "observation", "clock_ms",
-                              (json_int_t)clock_now_ms(), "ahead_ms", peers->ahead_ms, "observation",
-                              fields_encode(&observation_schema, observation)));
+    json_t *json = json_pack("{s:s, s:I, s:O, s:o}", "kind", "observation", "clock_ms",
+                             (json_int_t)clock_now_ms(), "ahead_ms", peers->ahead_ms, "observation",
+                             fields_encode(&observation_schema, observation));
+    if (is_at_rest && membership->leader_id != 0) {
+        (void)peers_send(peers, membership->leader_id, json);
+    } else {
+        tell_all(peers, json);
+    }
 }
 
 void peers_tell_turn(struct peers *peers, const struct turn *turn)

@@ -37,8 +37,8 @@ void peers_free(struct peers *peers);
 int peers_send(struct peers *peers, uint32_t to_id, json_t *json);
 
 /* To all others, unless this controller leads: whoever succeeds a leader does so without it, and a release
- * takes a report to mean that its sender does not lead (R8). */
-void peers_tell_observation(struct peers *peers, const struct observation *observation);
+ * takes a report to mean that its sender does not lead (R8). At rest only to the leader: its loss ends the rest. */
+void peers_tell_observation(struct peers *peers, const struct observation *observation, bool is_at_rest);
 
 /* To all others. An earlier release passes it over, and probes by itself. */
 void peers_tell_turn(struct peers *peers, const struct turn *turn);
