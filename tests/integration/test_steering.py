@@ -21,7 +21,11 @@ KILL, STOP, CONTINUE = (f"systemctl kill --kill-whom=main --signal={name} pgrege
 @pytest.fixture(name="installation", scope="module")
 def fixture_installation():
     with Lab() as lab:
-        yield Installation(lab)
+        site = Installation(lab)
+        for machine in site.machines:  # For script_logins().
+            machine.run("sed -i 's/^log_connections = 0/log_connections = 1/' /etc/pgbouncer/pgbouncer.ini"
+                        " && systemctl reload pgbouncer")
+        yield site
 
 
 @pytest.fixture(name="site")
@@ -124,6 +128,7 @@ def test_a_switchover_and_a_failover_need_no_script(site):
     for machine in site.machines:
         assert "holding clients" in machine.run("journalctl -q -u pgregentd")
         assert not paused(machine) and setting(machine, "server_login_retry") != "0"
+        assert setting(machine, "log_connections") == "1"
 
 
 @pytest.mark.on_request
