@@ -5,7 +5,7 @@ test('schema', executable('test_schema', 'test_schema.c', dependencies: [core_sc
 test('hooks_runner', executable('test_hooks_runner', 'test_hooks_runner.c', dependencies: [hooks_dep, cmocka],
   link_args: '-Wl,--wrap=kill'), suite: 'unit')
 test('hooks_pooler_call', executable('test_hooks_pooler_call', 'test_hooks_pooler_call.c',
-  dependencies: [hooks_dep, cmocka]))
+  dependencies: [hooks_dep, cmocka]), suite: 'unit')
 test('hooks_prepared', executable('test_hooks_prepared', 'test_hooks_prepared.c', dependencies: [hooks_dep, cmocka]),
   suite: 'unit')
 test('address', executable('test_address', 'test_address.c', dependencies: [base_dep, cmocka]), suite: 'unit')
