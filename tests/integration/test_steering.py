@@ -255,3 +255,18 @@ def test_a_dead_agent_leaves_no_timeout_lowered(site):
         machine.run("systemctl stop pgregent-agent")
         wait_for(lambda: setting(machine, "server_idle_timeout") == "600", "the timeout is restored", timeout=5)
     machine.run("systemctl start pgregent-agent")
+
+
+@pytest.mark.on_request
+def test_a_dead_agent_leaves_no_pool_small(site):
+    machine, primary = standby(site), site.wait_healthy()
+    usual = machine.run("grep -rh ^default_pool_size /etc/pgbouncer/pgregent").split()[-1]
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(transactions(site, machine))
+        for _ in range(75):
+            with site.application.network():
+                stack.enter_context(contextlib.closing(psycopg2.connect(with_hosts(site.dsn, [primary]))))
+        wait_for(lambda: int(setting(machine, "default_pool_size")) < int(usual), "direct clients leave less room")
+        machine.run("systemctl stop pgregent-agent")
+        wait_for(lambda: setting(machine, "default_pool_size") == usual, "the size is restored", timeout=5)
+    machine.run("systemctl start pgregent-agent")
