@@ -69,5 +69,5 @@ def test_primary_at_rest_is_replaced_for_what_only_a_login_or_a_full_packet_meet
     pulses = "SELECT count(*) FROM pg_stat_activity WHERE query = 'EXECUTE probe_primary'"
     wait_for(lambda: db1.value(pulses) == 3, "all controllers ask only for the pulse", timeout=90, every=0.5)
     with getattr(site, fault)(db1):
-        wait_for(lambda: not all(machine.value("SELECT pg_is_in_recovery()") for machine in (db2, db3)),
+        wait_for(lambda: not all(machine.value("SELECT pg_is_in_recovery()::int") for machine in (db2, db3)),
                  "a standby is promoted", timeout=60, every=0.5)
