@@ -140,7 +140,7 @@ struct request {
 
 #define EVENT_KIND_MAP(X)                                                                                    \
     X(NONE, "none")                                                                                          \
-    X(TICK, "tick")             /* time_ms; at least every TICK_MS */                                        \
+    X(TICK, "tick")             /* time_ms; every TICK_MS, or 4 at rest */                                   \
     X(APPLIED, "applied")       /* entry: committed, on every controller. */                                 \
     X(CONVERTED, "converted")   /* record: replaces that of a core which does not lead */                    \
     X(ROLE, "role")             /* leads, term; controller: this one */                                      \

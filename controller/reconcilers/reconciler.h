@@ -84,7 +84,7 @@ struct reconciler {
     size_t state_size;
     size_t shared_size; /* Of what all clusters have in common. Both begin as zeroes. */
     void (*open)(void *self, const struct reconciler_scope *scope);
-    /* For each cluster, every TICK_MS, on every controller. Only act if core->leads. */
+    /* For each cluster, every TICK_MS or four at rest, on every controller. Only act if core->leads. */
     void (*tick)(void *self, const struct core *core);
     /* What any reconciler of the member @controller has sent with tell_controllers(). */
     void (*hear)(void *self, const struct core *core, const char *controller, const json_t *message);
