@@ -526,7 +526,7 @@ static void test_r12_test_of_another_controller_stands_in_while_it_is_told(void 
 static void test_watching_again_keeps_connections(void **state)
 {
     (void)state;
-    const char *list = "psql -XAt -c \"SELECT pid FROM pg_stat_activity WHERE query ~ \\$\\$EXECUTE\\$\\$ "
+    const char *list = "psql -XAt -c \"SELECT pid FROM pg_stat_activity WHERE query ~ \\$\\$EXECUTE probe\\$\\$ "
                        "AND application_name = \\$\\$pgregent-probe/c1\\$\\$\"";
     char command[512];
     (void)snprintf(command, sizeof command, "%s >before; [ -s before ]", list);
