@@ -15,7 +15,7 @@
 
 enum { RETRY_MS = 1000, ORPHAN_MS = 300000 };
 
-static const char *const names[DEBTS_NR] = {"pause", "wait", "idle", "size"};
+static const char *const names[DEBTS_NR] = {"pause", "wait", "idle", "size", "file"};
 
 #define DEBT_PATH(run_dir, debt) TEXT("%s/pooler-owed.%s", run_dir, names[debt])
 

@@ -10,7 +10,7 @@
 
 #include "agent/agent.h"
 
-enum debt { DEBT_PAUSE, DEBT_WAIT_TIMEOUT, DEBT_IDLE_TIMEOUT, DEBT_POOL_SIZE, DEBTS_NR };
+enum debt { DEBT_PAUSE, DEBT_WAIT_TIMEOUT, DEBT_IDLE_TIMEOUT, DEBT_POOL_SIZE, DEBT_SETTINGS_FILE, DEBTS_NR };
 
 /* Starts the keeper, unless it runs. Call it often. */
 void debts_tick(const struct agent *agent);

@@ -416,6 +416,24 @@ static bool file_has(const char *path, const char *words)
     return has;
 }
 
+/* Keeps a copy of the last pgbouncer.ini that passed the test. False: neither would load. */
+static bool vet_settings(struct route_update *update)
+{
+    const struct agent_config *config = &update->config;
+    char *text = file_load(config->pooler_settings), *copy = file_load(SOUND_SETTINGS_PATH(config));
+    const bool is_new = text != NULL && (copy == NULL || strcmp(text, copy) != 0);
+    const bool passes = !(is_new || update->tests) || pool_files_test(config, NULL) == ERR_OK;
+    if (!passes) {
+        (void)file_replace(TEXT("%s/" RELOAD_DUE_FILE, config->run_dir), "", false); /* That reports it. */
+    } else if (is_new) {
+        (void)file_replace(SOUND_SETTINGS_PATH(config), text, false);
+    }
+    update->needs_copy = !passes && is_new && copy != NULL;
+    free(text);
+    free(copy);
+    return passes || update->needs_copy;
+}
+
 /* With the lock. Returns the obstacle. */
 static const char *serve_event(struct route_update *update, struct file *routes)
 {
@@ -464,9 +482,10 @@ void pool_files_update_routes(struct route_update *update)
     }
     let_hook_in(lock);
     free(routes.text);
+    const bool would_load = vet_settings(update);
     if (update->obstacle == NULL && update->tests &&
-        (!file_has(config->pooler_settings, TEXT("\n%%include %s", routes.path)) ||
-         pool_files_test(config, NULL) != ERR_OK || !path_sync(HOOK_STATE_PATH(config, "epoch")))) {
+        (!file_has(config->pooler_settings, TEXT("\n%%include %s", routes.path)) || !would_load ||
+         !path_sync(HOOK_STATE_PATH(config, "epoch")))) {
         update->obstacle = "PgBouncer may be unable to reload";
     }
     if (update->obstacle == NULL && update->is_check && *config->pooler_users != '\0' &&

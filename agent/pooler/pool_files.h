@@ -14,6 +14,8 @@
 /* In run_dir, so that a restart of the agent loses no reload. */
 #define RELOAD_DUE_FILE "pooler-reload"
 
+#define SOUND_SETTINGS_PATH(config) TEXT("%s/pooler-sound.ini", (config)->run_dir)
+
 /* Whether the hook runs, or the clients are paused. */
 bool pool_files_are_hooks(const struct agent_config *config);
 
@@ -72,6 +74,7 @@ struct route_update {
     struct route_plan plan;
     uint32_t moved_epoch; /* Before the event. */
     bool has_changed, is_draining;
+    bool needs_copy; /* pgbouncer.ini has an error, so a reload has to read SOUND_SETTINGS_PATH(). */
 };
 
 /* Both block, and may run in one thread at a time. */

@@ -26,6 +26,7 @@ enum {
     RELOAD_PATIENCE_MS = 500,
     TESTED_MS = 10000, /* The test of `prepare` counts for this long. */
     SCRIPT_MS = 1000,
+    COPY_MS = 5000, /* Longer than a reload may take. */
     BIND_EVERY_MS = 1000,
 };
 
@@ -264,11 +265,29 @@ static void on_reloaded(const PGresult *result, const struct error *err)
     }
 }
 
-static void reload_now(const PGresult *result, const struct error *err)
+static void ignore(const PGresult *result, const struct error *err)
 {
     (void)result;
-    if (!has_declined(err)) {
-        console_ask("RELOAD", on_reloaded);
+    (void)err;
+}
+
+/* A reload stops at the first error in pgbouncer.ini, and leaves all later settings at their defaults. */
+static void reload_now(const PGresult *result, const struct error *err)
+{
+    const struct agent_config *config = &steering.update.config;
+    const char *restore = TEXT("SET conffile = '%s'", config->pooler_settings);
+    (void)result;
+    if (has_declined(err)) {
+        return;
+    }
+    const bool uses_copy =
+        steering.update.needs_copy && debt_note(DEBT_SETTINGS_FILE, json_pack("[s]", restore), COPY_MS);
+    if (uses_copy) {
+        console_ask(TEXT("SET conffile = '%s'", SOUND_SETTINGS_PATH(config)), ignore);
+    }
+    console_ask("RELOAD", on_reloaded);
+    if (uses_copy) {
+        console_ask(restore, ignore);
     }
 }
 

@@ -132,6 +132,22 @@ def test_a_switchover_and_a_failover_need_no_script(site):
 
 
 @pytest.mark.on_request
+def test_a_typo_in_the_settings_harms_no_client(site):
+    machine = standby(site)
+    client = site.client(pooler=machine)
+    machine.run(r"sed -i 's/^\[pgbouncer\]/&\npool_mod = transaction/' /etc/pgbouncer/pgbouncer.ini")
+    old = site.wait_healthy()
+    site.switch_over(old)
+    client.wait_write(other_than=old.address)
+    assert not client.failures()
+    site.client(pooler=machine).wait_write()
+    assert setting(machine, "client_tls_sslmode") == "require"
+    assert setting(machine, "conffile") == "/etc/pgbouncer/pgbouncer.ini"
+    wait_for(lambda: "pool_mod" in machine.run("pgregent check", expect=None), "check names the typo", every=0.5)
+    machine.run("sed -i '/^pool_mod =/d' /etc/pgbouncer/pgbouncer.ini")
+
+
+@pytest.mark.on_request
 def test_a_late_event_changes_nothing_and_a_repeated_one_does_not_reload(site):
     site.switch_over(site.wait_healthy())
     machine = standby(site)
