@@ -126,7 +126,11 @@ json_t *drift_list_parameters(const struct snapshot *a, const struct snapshot *b
     json_t *names = json_object();
     add_names(a, names);
     add_names(b, names);
-    return names;
+    char *text = json_dumps(names, JSON_SORT_KEYS); /* Differences are listed by name. */
+    json_t *sorted = text != NULL ? json_loads(text, 0, NULL) : NULL;
+    free(text);
+    json_decref(sorted != NULL ? names : NULL);
+    return sorted != NULL ? sorted : names;
 }
 
 static void compare_parameters(const struct cluster_snapshot *cluster, uint32_t node,

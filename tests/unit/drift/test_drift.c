@@ -189,9 +189,9 @@ static void test_values_of_alter_system_and_those_that_wait_are_named(void **sta
     ROW(DB1, BUFFERS, .setting = "16384", .file_value = "1GB");
     ROW(DB2, BUFFERS, .setting = "16384", .file_value = "131072kB");
     expect_drift("text",
-                 "work_mem is 64MB on db1 (ALTER SYSTEM), but 4MB on db2 (default)\n"
                  "shared_buffers is 128MB on db1 (1GB after a restart, postgresql.conf), but 128MB on db2 "
-                 "(postgresql.conf)");
+                 "(postgresql.conf)\n"
+                 "work_mem is 64MB on db1 (ALTER SYSTEM), but 4MB on db2 (default)");
     expect_adoption("{'parameters': {'work_mem': '64MB', 'shared_buffers': '1GB'}}", "name", "");
     ROW(DB2, BUFFERS, .setting = "131072", .file_value = "1GB");
     expect_adoption("{'parameters': {'work_mem': '64MB'}}", "reason",
@@ -255,7 +255,7 @@ static void test_a_difference_can_be_accepted(void **state)
     set_text(DB2, "search_path", "reports");
     set_hba(DB2, "host all a,b all cert clientcert=verify-full");
     rules_read(&cluster.nodes[DB2].rules[FILE_IDENT], FILE_IDENT, "map root app");
-    expect_drift("name", "work_mem\nsearch_path\npg_hba.conf\npg_ident.conf");
+    expect_drift("name", "search_path\nwork_mem\npg_hba.conf\npg_ident.conf");
     declare("{'nodes': {'db2': {'parameters': {'work_mem': '8192'}, 'hba': ['host  all a, b all cert']}}}");
     ROW(DB2, .name = "pgregent.ignore_drift", .file_value = "Search_Path, pg_ident.conf");
     expect_drift("name", "");
@@ -369,7 +369,7 @@ static void test_no_secret_is_shown_or_declared(void **state)
     set_hba(DB1, "host all all all ldap \"ldapbindpasswd=hunter2\"");
     set_hba(DB2, "host all all all ldap \"ldapbindpasswd=hunter3\"");
     expect_drift("name",
-                 "archive_command\nextension.login\napplication_name\napp.pin\npg_hba.conf\npg_hba.conf");
+                 "app.pin\napplication_name\narchive_command\nextension.login\npg_hba.conf\npg_hba.conf");
     struct reconciler_report report;
     report_init(&report);
     drift_report(drift, "main", &report);
@@ -390,7 +390,7 @@ static void test_what_cannot_be_declared_is_left_out(void **state)
     set_text(DB1, "search_path", "caf\xe9");
     ROW(DB2, .name = "app.mode", .file_value = "test", .source = "");
     ROW(DB2, WORK_MEM, .setting = "8192", .file_value = "8MB");
-    expect_adoption("{'parameters': {'work_mem': '4MB'}}", "name", "fsync\nsearch_path\napp.mode");
+    expect_adoption("{'parameters': {'work_mem': '4MB'}}", "name", "app.mode\nfsync\nsearch_path");
 }
 
 int main(void)
