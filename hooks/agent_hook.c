@@ -70,6 +70,9 @@ static json_t *compose_arguments(const struct hook_context *context, const struc
     if (context->is_listed) {
         (void)json_object_set_new(arguments, "listed", json_true());
     }
+    if (context->restored_epoch != 0) {
+        (void)json_object_set_new(arguments, "restored_epoch", json_integer(context->restored_epoch));
+    }
     if (context->is_handing_over) {
         (void)json_object_set_new(arguments, "answers_early", json_true());
     }

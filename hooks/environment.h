@@ -35,6 +35,7 @@ struct hook_context {
     /* `reclone`, for agents: a standby to copy instead of the primary, and whether a rule in force names the node. */
     const struct node_spec *clone_source;
     bool is_listed;
+    uint32_t restored_epoch; /* `reclone`, for agents: keep the data from before that restore. */
     /* For agents: hold the node if it has commits beyond a fork, unless one of these timelines began there. */
     bool may_hold;
     const uint32_t *lossless_timelines;

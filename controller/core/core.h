@@ -134,6 +134,8 @@ struct request {
     bool pending_only;
     bool cancels;
     bool is_unattended; /* For a switchover or failover, as in a recovery. Format 3. */
+    /* For a forced failover: @node holds a restored backup with this system identifier (R17). Format 4. */
+    uint64_t restored_identifier;
     struct restart restart;
     struct scheduled_switchover schedule; /* For a switchover: the one that is due; at_ms 0: none. */
 };

@@ -67,8 +67,10 @@ static bool describe(const struct record *record, const struct entry *entry, con
                      char *ret_text)
 {
     const struct recovery *recovery = &record->recovery;
-    const char *node = name_of(record, entry->node),
-               *kind = recovery->restarts ? "restart" : recovery_kind_names[recovery->kind];
+    const char *node = name_of(record, entry->node), *kind = recovery->restarts ? "restart"
+                                                             : recovery->restores
+                                                                 ? "restore"
+                                                                 : recovery_kind_names[recovery->kind];
     switch (entry->kind) {
     case ENTRY_SPEC:
         (void)snprintf(ret_text, TEXT_SIZE, "specification applied by %s", entry->operator_name);

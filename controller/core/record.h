@@ -80,6 +80,8 @@ struct node {
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
     uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
     bool may_discard;        /* An operator has asked for its duty, so `on_loss: hold` does not apply. */
+    uint32_t
+        restored_epoch; /* Its data is from before the restore of this epoch, and is kept (R17); 0: no. */
 };
 
 struct frozen {
@@ -131,6 +133,7 @@ struct recovery {
     bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
     bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
     bool skips_checkpoint; /* The old primary is halted without one, and then needs crash recovery. */
+    bool restores;         /* A forced failover to a node that holds a restored backup (R17). */
 };
 
 struct hook_result {
@@ -278,6 +281,12 @@ static inline bool record_is_recovering(const struct record *record)
 static inline bool record_is_unsettled(const struct record *record)
 {
     return record_is_recovering(record) && record->recovery.step < STEP_COMMITTED;
+}
+
+/* Until the restored timeline is in the history, only that node can go on (R17). */
+static inline bool record_is_restoring(const struct record *record)
+{
+    return record_is_unsettled(record) && record->recovery.restores && record->recovery.timeline == 0;
 }
 
 /* An operator names it to be the primary whatever it holds, though it is in quarantine (R14). */

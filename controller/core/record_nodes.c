@@ -145,6 +145,7 @@ void record_set_duty(struct record *record, struct node *node, enum duty duty, c
     node->duty = duty;
     node->duty_epoch = record->epoch;
     node->may_discard &= duty != DUTY_NONE;
+    node->restored_epoch = duty != DUTY_NONE ? node->restored_epoch : 0;
     (void)snprintf(node->duty_why, TEXT_SIZE, "%s", why);
     if (duty != DUTY_NONE) {
         hook_results_drop_repairs(record->ledger, &record->n_ledger, node->spec.name);

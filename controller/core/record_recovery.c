@@ -34,6 +34,31 @@ static void new_epoch(struct record *record, const struct entry *entry)
     enter(record, STEP_BEGUN, entry);
 }
 
+/* R17: no node, stamp or position from before counts any more, and nothing but force chooses the next primary. */
+static void begin_restore(struct record *record, const struct entry *entry)
+{
+    record->recovery.restores = true;
+    record->recovery.timeline = 0;
+    record->recovery.kept_lsn = 0;
+    (void)memcpy(record->recovery.cause, entry->recovery.cause, TEXT_SIZE);
+    record->system_identifier = entry->system_identifier;
+    record->paused = false;
+    record->needs_force = true;
+    record->chosen_rule_number = record->rule_number;
+    history_truncate(record, 0);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct node *node = &record->nodes[i];
+        if (record_has_node(record, i)) {
+            const bool is_restored = i == record->recovery.wanted;
+            record_set_duty(record, node, DUTY_RECLONE,
+                            is_restored ? "it holds the restored data, and is not the primary yet"
+                                        : "the cluster was restored from a backup");
+            node->may_discard = true;
+            node->restored_epoch = is_restored ? 0 : record->epoch;
+        }
+    }
+}
+
 bool apply_begin(struct record *record, const struct entry *entry)
 {
     /* A settled recovery whose hooks are still tried is superseded by the next one. */
@@ -57,6 +82,9 @@ bool apply_begin(struct record *record, const struct entry *entry)
         record->schedule = (struct scheduled_switchover){.at_ms = 0};
     }
     new_epoch(record, entry);
+    if (entry->recovery.restores) {
+        begin_restore(record, entry);
+    }
     return true;
 }
 
@@ -76,6 +104,13 @@ bool apply_again(struct record *record, const struct entry *entry)
         return false;
     }
     empty_candidate_rule(record);
+    if (record_is_restoring(record) &&
+        !entry->recovery.accept_loss) { /* There is no other candidate (R17). */
+        (void)snprintf(record->recovery.again, TEXT_SIZE, "%s", entry->text);
+        new_epoch(record, entry);
+        return true;
+    }
+    record->recovery.restores &= !record_is_restoring(record); /* An operator gives the restore up. */
     record->recovery.wanted = entry->node;
     record->recovery.rolled_back = entry->flag;
     record->recovery.restarts &= record->recovery.attempts > 1 || entry->recovery.restarts;
@@ -95,6 +130,9 @@ bool apply_again(struct record *record, const struct entry *entry)
         record->nodes[candidate].frozen.timeline = 0; /* It is not what was frozen. */
     }
     new_epoch(record, entry);
+    if (entry->recovery.restores) {
+        begin_restore(record, entry);
+    }
     return true;
 }
 

@@ -295,6 +295,18 @@ static bool check_move(struct core *core, struct commands *out, const struct req
     return request->kind != REQUEST_SWITCHOVER || check_switchover(core, out, request, wanted);
 }
 
+/* The pause has kept the core away from the node while its files were replaced. The entry ends it, so a request that is
+ * repeated cannot discard what the restored cluster has acknowledged (R17). */
+static bool check_restore(struct core *core, struct commands *out, const struct request *request)
+{
+    if (!core->record.paused || request->committed_epoch != core->record.committed_epoch) {
+        return refuse(out, request, .code = "state_changed",
+                      .message = "the cluster is no longer paused for this restore");
+    }
+    return record_find(&core->record, request->node) != NO_NODE ||
+           refuse_unknown_node(core, out, request, request->node);
+}
+
 static bool check_node(struct core *core, struct commands *out, const struct request *request)
 {
     uint32_t node = record_find(&core->record, request->node);
@@ -379,6 +391,9 @@ static bool is_acceptable(struct core *core, struct commands *out, const struct 
         return refuse(out, request, .code = "upgrade_incomplete",
                       .message = "--skip-hook is not supported by every controller",
                       .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");
+    }
+    if (request->restored_identifier != 0) {
+        return check_restore(core, out, request);
     }
     if (core->record.paused && begins_recovery(request)) {
         return refuse(out, request, .code = REASON_CLUSTER_PAUSED, .message = "the cluster is paused",
@@ -487,7 +502,7 @@ static void accept_request(struct core *core, struct commands *out, const char *
 /* Whoever goes on with a recovery that is stuck does not begin one. */
 static bool veto_is_answered(struct core *core, struct commands *out)
 {
-    if (record_is_unsettled(&core->record)) {
+    if (record_is_unsettled(&core->record) || core->waiting.restored_identifier != 0) {
         return true;
     }
     /* Automatic failovers ask by the epoch. */
@@ -682,7 +697,12 @@ static void describe_move(struct core *core, const struct request *request, stru
                        request->operator_name, view_name(core, core->record.primary),
                        (unsigned long long)(unwritten_bytes >> 20) + 1);
     }
-    if (recovery->accept_loss) {
+    recovery->restores = request->restored_identifier != 0;
+    if (recovery->restores) {
+        (void)snprintf(recovery->cause, TEXT_SIZE, "%.140s, requested by %s", request->text,
+                       request->operator_name);
+        (void)snprintf(recovery->loss, TEXT_SIZE, "every commit after the target of the restore");
+    } else if (recovery->accept_loss) {
         recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }
 }
@@ -775,6 +795,7 @@ bool request_continue(struct core *core, struct commands *out)
         entry->node = record_find(&core->record, request->node);
         entry->flag = request->kind == REQUEST_FENCE || (request->kind == REQUEST_DRAIN && request->flag);
         entry->duration_ms = request->duration_ms;
+        entry->system_identifier = request->restored_identifier;
         /* No rewind does for who needs a clone (R10), whatever it is asked for. */
         bool needs_clone = entry->node != NO_NODE && core->record.nodes[entry->node].duty == DUTY_RECLONE;
         entry->duty = request->kind == REQUEST_RECLONE  ? DUTY_RECLONE

@@ -22,6 +22,11 @@ static bool may_freeze(const struct core *core)
     return !recovery_is_planned(core) || (halt->state == TASK_DONE && halt->key == recovery->epoch);
 }
 
+static bool is_restored(const struct core *core, uint32_t node)
+{
+    return record_is_restoring(&core->record) && node == core->record.recovery.wanted;
+}
+
 /* Every standby that may answer, members of a rule or not: the best position counts, and who is frozen here
  * needs no rewind later. A freeze replays all WAL, so a delayed standby that no rule needs is treated as unreachable. */
 static bool freeze_standbys(struct core *core, struct commands *out)
@@ -32,7 +37,8 @@ static bool freeze_standbys(struct core *core, struct commands *out)
         const struct seen *seen = node->spec.name[0] == '\0' ? NULL : view_latest(core, i);
         bool worth_trying =
             seen != NULL && seen->observation.in_recovery && view_verdict(core, i) != VERDICT_DOWN;
-        if (!worth_trying || node->frozen_epoch == recovery->epoch || core_keeps_delay(core, i)) {
+        if (!worth_trying || node->frozen_epoch == recovery->epoch || core_keeps_delay(core, i) ||
+            is_restored(core, i)) {
             continue;
         }
         /* Another promotion's timeline (R10). */
@@ -61,7 +67,7 @@ static bool fence_old_primary(struct core *core, struct commands *out)
     uint32_t old = recovery->old_primary;
     bool is_spared = view_is_up(core, old) && core->record.nodes[old].duty == DUTY_NONE &&
                      !recovery->accept_loss && choice_count_unblocked(core) > 0;
-    if (recovery_is_planned(core) || recovery_is_going_back(core) || is_spared) {
+    if (recovery_is_planned(core) || recovery_is_going_back(core) || is_spared || is_restored(core, old)) {
         return false;
     }
     struct command *command;
@@ -237,6 +243,11 @@ static bool revoke(struct core *core, struct commands *out)
     unsigned unblocked = choice_count_unblocked(core);
     if (!may_freeze(core)) {
         return false; /* Row 312 or 314 has said why. */
+    }
+    if (record_is_restoring(&core->record)) { /* Row 335 chooses it. */
+        const char *name = view_name(core, recovery->wanted);
+        return wait_because(core, .code = "recovery_running", .subject = name,
+                            .message = PHRASE("waiting for %s, which holds the restored data", name));
     }
     if (frozen == 0 && !recovery_is_going_back(core)) {
         return wait_for_revocation(core, missing);

@@ -9,6 +9,8 @@ enum {
     WAY_BACK_AFTER_MS = 3000,
     /* The same while its fault persists. A primary that half works is still better than none. */
     WAY_BACK_TO_FAULT_MS = 15000,
+    /* The same for a restored node: the standbys that answer are frozen by then (R17). */
+    RESTORE_AFTER_MS = 500,
     /* How long clients wait for a fetch that only keeps the primary in its site. */
     LOCAL_FETCH_MS = 5000,
 };
@@ -68,7 +70,9 @@ static bool was_rejected(const struct node *node)
 static bool go_back(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
-    const uint64_t after_ms = view_is_up(core, recovery->old_primary) && recovery_can_leave_primary(core)
+    const bool is_restoring = record_is_restoring(&core->record);
+    const uint64_t after_ms = is_restoring ? RESTORE_AFTER_MS
+                              : view_is_up(core, recovery->old_primary) && recovery_can_leave_primary(core)
                                   ? WAY_BACK_TO_FAULT_MS
                                   : WAY_BACK_AFTER_MS;
     if (recovery_is_planned(core) ||
@@ -111,7 +115,7 @@ static bool go_back(struct core *core, struct commands *out)
         }
     }
     /* It was halted, or a hook has stopped it, and it has to be there to go on. */
-    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) &&
+    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) && !is_restoring &&
         view_is_dead(core, recovery->old_primary)) {
         struct command *command;
         struct task *last = &core->tasks[COMMAND_LIFT][recovery->old_primary];

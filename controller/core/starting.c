@@ -39,6 +39,9 @@ static bool is_to_be_started(const struct core *core, uint32_t node)
     if (!record_is_unsettled(record)) {
         return node == record->primary ? suspicion_keeps_primary(core) : it->duty == DUTY_NONE;
     }
+    if (record_is_restoring(record)) {
+        return node == record->recovery.wanted;
+    }
     if (it->promoted_epoch > record->committed_epoch) {
         return is_blocked_recovery(core) && (node != record->primary || may_old_primary_return(core));
     }

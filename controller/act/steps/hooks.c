@@ -408,6 +408,7 @@ static int start_run(struct hook_job *job, const struct repair *repair)
         .clone_source = repair->source,
         .is_listed =
             job->event == HOOK_RECLONE && (record_listed(record) & NODE_BIT(action->command.node)) != 0,
+        .restored_epoch = job->event == HOOK_RECLONE ? record->nodes[action->command.node].restored_epoch : 0,
         .may_hold = action->command.kind == COMMAND_REJOIN && record_may_hold(record, action->command.node),
         .lossless_timelines = lossless,
         .n_lossless_timelines = record_list_lossless(record, lossless),
