@@ -141,9 +141,9 @@ class Installation:
                 hosts[name] += f" --site {machine.host.site.name}"
         self.application = lab.host("client", "10.0.3.1")
         self._writers = []
+        self._steps = functools.partial(commands_for, hosts, page)
         if not is_copy:
-            self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses},
-                                      commands_for(hosts, page))
+            self._type_page()
         self.dsn, self.pooled_dsn = DSN, POOLED_DSN
         self._left_out = {}  # By a machine's name, the units that `join` has not set up there.
         if hosts != QUICK_START or without_poolers:
@@ -157,6 +157,23 @@ class Installation:
         else:
             ask(self.application, self.pooled_dsn or self.dsn, LEDGER)
             self.wait_caught_up()  # The commit has waited for only one standby.
+
+    def _type_page(self):
+        self.last_output = follow({machine.name: machine for machine in self.machines + self.witnesses}, self._steps())
+
+    def replace_hosts(self, set_up=True):
+        """All hosts are lost at once, with their disks. New ones boot with the same names and addresses, and are the
+        same objects in `machines`. With @set_up the page is typed on them, which gives another, healthy cluster
+        without the table `ledger`. Otherwise pgregent is not even installed."""
+        machines = self.machines + self.witnesses
+        for machine in machines:
+            machine.power_off()
+        for machine in machines:
+            machine.wipe()
+            self._boot(machine)
+        if set_up:
+            self._type_page()
+            self.wait_healthy(can_fail_over=True)
 
     def _save_original(self, directory):
         with Lab(keep_files=False) as lab:

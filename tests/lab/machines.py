@@ -14,6 +14,7 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 import uuid
 
 from lab import guard, packages, postgres
@@ -51,6 +52,7 @@ ln -s pts/ptmx dev/ptmx
 {mounts}
 pivot_root . mnt
 umount --lazy /mnt
+mount --make-rshared /  # As systemd does outside containers, so that later mounts reach the units that run.
 cd /
 if [ -e /first-boot ]; then bash -e /first-boot; rm /first-boot; fi
 systemd-tmpfiles --create postgresql-common.conf
@@ -107,7 +109,17 @@ def release_mounts(place, version):
     is_newer = int(version) > int(postgres.installed_version())
     # A release from conda-forge has neither: its shared files are beside its programs.
     paths = [path for path in (shared, *(COMMANDS if is_newer else ())) if (source / path).exists()]
-    return "\n".join(lines + [f"mount --bind -o ro {source}/{path} {root}/{path}" for path in paths])
+    lines += [f"mount --bind -o ro {source}/{path} {root}/{path}" for path in paths]
+    if is_newer and (pgbackrest := unpacked_pgbackrest(version)):
+        target = root / "usr/bin/pgbackrest"
+        lines += [f"[ -e {target} ] || touch {target}", f"mount --bind -o ro {pgbackrest} {target}"]
+    return "\n".join(lines)
+
+
+def unpacked_pgbackrest(version):
+    """The one that came with that release or, since conda-forge has none, with the next later one in the cache."""
+    paths = (postgres.CACHE / f"pg-{each}/usr/bin/pgbackrest" for each in range(int(version), int(version) + 10))
+    return next((path for path in paths if path.exists()), None)
 
 
 class Queries:
@@ -147,18 +159,38 @@ class Machine(Queries):
         self._mounts += [f"mkdir -p .{path}; mount --bind {source} .{path}" for path, source in (shared or {}).items()]
         self._init = None
         self._boots = 0
+        self._added_mounts = {}
+        self._versions, self._package = versions, package
         self._place.mkdir()
+        self._make_disk(copy_of)
+        self.power_on()
+
+    def _make_disk(self, copy_of=None):
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", self._place], check=True)
         for directory in ("work", "root"):
             (self._place / directory).mkdir()
         if copy_of:
-            subprocess.run([*TAR, "--extract", "--file", copy_of / f"{name}.tar"], cwd=self._place, check=True)
+            subprocess.run([*TAR, "--extract", "--file", copy_of / f"{self.name}.tar"], cwd=self._place, check=True)
         else:
             (self._place / "upper/root").mkdir(parents=True)
-            shutil.copy(package or packages.built(), self._place / "upper/root")
+            shutil.copy(self._package or packages.built(), self._place / "upper/root")
             (self._place / "upper/first-boot").write_text(
-                FIRST_BOOT.format(identity=uuid.uuid4().hex, name=name) + self._arrange_database(versions))
-        self.power_on()
+                FIRST_BOOT.format(identity=uuid.uuid4().hex, name=self.name) + self._arrange_database(self._versions))
+
+    def wipe(self):
+        """It must be off. It will boot as a new machine with the same name and address, without added mounts."""
+        assert not self.is_on
+        subprocess.run(["umount", "--lazy", self._place], check=True)
+        self._added_mounts = {}
+        self._make_disk()
+
+    def mount(self, source, path):
+        """From now on it has the directory @source of this machine at @path, also after a reboot."""
+        if self._added_mounts.get(path) != source:
+            self.run(f"mkdir -p {path}")
+            graft = pathlib.Path(__file__).with_name("graft.py")
+            subprocess.run([sys.executable, graft, source, str(self._init), path], check=True)
+            self._added_mounts[path] = source
 
     def save(self, directory):
         """All that it has written. It must be off."""
@@ -186,7 +218,8 @@ class Machine(Queries):
         self.is_on = True
         group = guard.cgroups() / f"{self.host.lab.name}.{self.name}" / f"boot{self._boots}"
         group.mkdir(parents=True)
-        script = BOOT.format(place=self._place, checkout=ROOT, powers=FOREIGN_POWERS, mounts="\n".join(self._mounts))
+        mounts = self._mounts + [f"mount --bind {source} .{path}" for path, source in self._added_mounts.items()]
+        script = BOOT.format(place=self._place, checkout=ROOT, powers=FOREIGN_POWERS, mounts="\n".join(mounts))
         self.host.start(["sh", "-ec", f'echo $$ >{group}/cgroup.procs; exec "$@"', "sh", "unshare", "--mount", "--pid",
                          "--uts", "--ipc", "--cgroup", "--fork", "env", "-i", *ENVIRONMENT, "bash", "-ec", script],
                         log="boot")
@@ -292,6 +325,10 @@ class MachineWithDisk(Machine):
         self.disk = Disk(lab.directory / f"{name}-disk")
         shutil.chown(self.disk.place, "postgres", "postgres")
         super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": self.disk.place}, **options)
+
+    def wipe(self):
+        super().wipe()
+        subprocess.run(["find", self.disk.place, "-mindepth", "1", "-delete"], check=True)
 
 
 def find_primary(status, machines):

@@ -27,6 +27,7 @@ PREPARATIONS = [
     Job("release-0.3.0", ["tools/release", "ab9251a1", "package"], needs_root=True),
     Job("newest-frontends", ["tools/frontends", "sid"], needs_root=True),
     Job("patroni-4", ["tools/patroni"], needs_root=True),
+    Job("s3", ["tools/s3"], unavailable=3, needs_root=True),
     Job("build-disk", ["tools/compile", "build", "tests/disk/crash_points"]),
     Job("build-sim", ["tools/compile", "build", "tests/sim/sim", "tests/sim/sim_json"]),
     Job("build-valgrind", ["tools/compile", "build"]),
