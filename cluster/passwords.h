@@ -23,6 +23,8 @@
 
 #define PASSWORDS_VERB "passwords"
 
+#define PASSWORDS_COMMENT "Passwords of generation " /* On the replication role, before that number. */
+
 #define INIT_CONTROLLER_ROLE      "pgregent"
 #define INIT_REPLICATION_PASSFILE "/etc/pgregent/replication.pgpass"
 #define CONSOLE_USER              "pgregent_console"

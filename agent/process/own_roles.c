@@ -22,8 +22,6 @@
 #include "base/scram.h"
 #include "cluster/passwords.h"
 
-#define COMMENT "Passwords of generation "
-
 enum { TIMEOUT_MS = 2500, SQL_SIZE = 2048, ORDER_MS = 3000, RESTORE_MS = 15000 };
 
 enum role { CONTROLLER, REPLICATOR, PROBE, ROLE_NR };
@@ -38,7 +36,7 @@ static const char greeting[] =
     " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none;"
     " PREPARE roles AS SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
     "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
-    " substring(shobj_description(oid, 'pg_authid') FROM '^" COMMENT "([0-9]{1,15})$'),"
+    " substring(shobj_description(oid, 'pg_authid') FROM '^" PASSWORDS_COMMENT "([0-9]{1,15})$'),"
     " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END,"
     " (SELECT s.xmin FROM pg_db_role_setting s WHERE setrole = pg_authid.oid AND setdatabase = 0)"
     " FROM pg_authid WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE
@@ -81,7 +79,8 @@ static void append(char sql[SQL_SIZE], const char *statement)
 
 static void append_comment(char sql[SQL_SIZE], int64_t generation)
 {
-    append(sql, TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS '" COMMENT "%" PRId64 "'", generation));
+    append(sql, TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS '" PASSWORDS_COMMENT "%" PRId64 "'",
+                     generation));
 }
 
 /* --- A rotation */

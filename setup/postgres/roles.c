@@ -1,32 +1,8 @@
 /* The steps that run SQL on the primary: pgregent's roles and their privileges. */
+#include "cluster/grants.h"
 #include "cluster/policy.h"
 #include "setup/credentials/verifier.h"
 #include "setup/postgres/server.h"
-
-/* The same as in docs/manual.md, with its optional grants. */
-static const char controller_grants[] =
-    "GRANT pg_monitor, pg_signal_backend, pg_checkpoint TO " CONTROLLER_ROLE ";"
-    "GRANT EXECUTE ON FUNCTION pg_promote(boolean, integer), pg_reload_conf(), pg_wal_replay_resume(),"
-    " pg_show_all_file_settings(), pg_hba_file_rules(), pg_ident_file_mappings(), pg_switch_wal()"
-    " TO " CONTROLLER_ROLE ";"
-    "GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO " CONTROLLER_ROLE ";"
-    "GRANT ALTER SYSTEM ON PARAMETER pgregent.stamp, primary_conninfo, primary_slot_name,"
-    " synchronous_standby_names, wal_receiver_timeout, wal_receiver_status_interval,"
-    " wal_retrieve_retry_interval, recovery_min_apply_delay, max_standby_streaming_delay,"
-    " default_transaction_read_only, session_preload_libraries, max_connections, max_prepared_transactions,"
-    " max_locks_per_transaction, max_wal_senders, max_worker_processes TO " CONTROLLER_ROLE;
-
-static const char failover_slot_grants[] =
-    "GRANT ALTER SYSTEM ON PARAMETER synchronized_standby_slots TO " CONTROLLER_ROLE ";"
-    "GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO " CONTROLLER_ROLE ";"
-    "ALTER ROLE " CONTROLLER_ROLE " SET transaction_timeout = 0;"
-    "ALTER ROLE " CONTROLLER_ROLE " SET event_triggers = off";
-
-static const char common_grants[] =
-    "GRANT CONNECT ON DATABASE postgres TO " CONTROLLER_ROLE ", " REPLICATION_ROLE ";"
-    "ALTER ROLE " CONTROLLER_ROLE " SET session_preload_libraries = 'plpgsql';"
-    "GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),"
-    " pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean) TO " REPLICATION_ROLE;
 
 static bool plan_roles(struct setup *setup)
 {
@@ -52,16 +28,16 @@ static void grant_for_version(const struct setup *setup, struct session *session
 {
     const struct bundle *bundle = &setup->bundle;
     if (bundle->version >= 14) {
-        (void)session_run(session, "ALTER ROLE " CONTROLLER_ROLE " SET idle_session_timeout = 0");
+        (void)session_run(session, GRANTS_FROM_14_SQL);
     }
     if (bundle->version >= 15) {
-        (void)session_run(session, "%s", controller_grants);
+        (void)session_run(session, GRANTS_FROM_15_SQL);
     }
     if (bundle->version >= 15 && setup->host.has_archive) {
-        (void)session_run(session, "GRANT ALTER SYSTEM ON PARAMETER restore_command TO " CONTROLLER_ROLE);
+        (void)session_run(session, GRANT_FOR_ARCHIVE_SQL);
     }
     if (bundle->version >= 17) {
-        (void)session_run(session, "%s", failover_slot_grants);
+        (void)session_run(session, GRANTS_FROM_17_SQL);
     }
 }
 
@@ -73,7 +49,7 @@ static int run_roles(struct setup *setup, struct error *err)
     create_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
                 bundle->controller_password);
     create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
-    (void)session_run(&session, "%s", common_grants);
+    (void)session_run(&session, GRANTS_SQL);
     if (*bundle->client_method != '\0') {
         (void)session_run(&session, POLICY_GRANTS_SQL);
     }
