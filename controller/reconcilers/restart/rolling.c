@@ -158,7 +158,7 @@ static void tick_restoring(const struct turn *turn)
     } else {
         configure_prepare(turn->job,
                           json_pack("{s:s, s:o}", "action", "restore", "reason", json_printable(failure)));
-        job_run(turn->job, run_agent_configure, node, PATIENCE_MS, false);
+        job_run(turn->job, run_agent_call, node, PATIENCE_MS, false);
     }
 }
 
@@ -260,7 +260,7 @@ static void guard(const struct turn *turn)
     }
     turn->runner->stage = GUARDED;
     configure_prepare(turn->job, json_pack("{s:s}", "action", "guard"));
-    job_run(turn->job, run_agent_configure, turn->node, CONFIGURE_DEADLINE_MS, false);
+    job_run(turn->job, run_agent_call, turn->node, CONFIGURE_DEADLINE_MS, false);
 }
 
 static void tick_waiting(const struct turn *turn)

@@ -16,7 +16,8 @@ struct job {
     bool is_store;
     struct action *action;   /* Of job_run(), while it runs, */
     struct agent_call *call; /* which may call an agent */
-    json_t *arguments;       /* with these. Owned. */
+    const char *verb;        /* with this verb */
+    json_t *arguments;       /* and these. Owned. */
     /* The outcome, until the next job begins. */
     int code;                    /* enum error_code */
     struct kept_problem problem; /* Why it failed. */

@@ -156,7 +156,7 @@ static void refresh(const struct turn *turn, const struct settings_move *move)
     configure_prepare(turn->job, json_pack("{s:s, s:b}", "action", "refresh", "renews",
                                            memo_trial_reach(turn->memo) == REACH_POOLED_SESSIONS));
     runner_say(turn->runner, "%s updates its PgBouncer", name_of(turn, move->node));
-    job_run(turn->job, run_agent_configure, move->node, CONFIGURE_DEADLINE_MS, false);
+    job_run(turn->job, run_agent_call, move->node, CONFIGURE_DEADLINE_MS, false);
 }
 
 /* A PgBouncer that lags is no reason to take a version from the servers, least of all a rule that keeps somebody out. */
@@ -218,10 +218,10 @@ static void begin(const struct turn *turn, const struct settings_world *world,
             runner_say(turn->runner, "%s %s", name_of(turn, move->node), move->why);
         }
         return;
-    case MOVE_TRY: configure(turn, move, run_agent_configure, "try", "tries"); return;
+    case MOVE_TRY: configure(turn, move, run_agent_call, "try", "tries"); return;
     case MOVE_PROVE: prove(turn, world, move); return;
-    case MOVE_CONFIRM: configure(turn, move, run_agent_configure, "confirm", "keeps"); return;
-    case MOVE_REVERT: configure(turn, move, run_agent_configure, "revert", "takes back"); return;
+    case MOVE_CONFIRM: configure(turn, move, run_agent_call, "confirm", "keeps"); return;
+    case MOVE_REVERT: configure(turn, move, run_agent_call, "revert", "takes back"); return;
     case MOVE_REFRESH: refresh(turn, move); return;
     case MOVE_SURVEY:
         state->surveyed_ms = 0;

@@ -76,9 +76,9 @@ extern const struct operation proposal_order;
 
 /* steps.c: routines for job_run(). */
 #define REASON_SETTING_NOT_IN_FORCE "setting_not_in_force"
-/* run_agent_configure(), then finds out whether the probe role gets in. */
+/* run_agent_call(), then finds out whether the probe role gets in. */
 void run_check_settings(struct action *action, int step);
-/* For a struct node_job: proves that the node works, then run_agent_configure(). */
+/* For a struct node_job: proves that the node works, then run_agent_call(). */
 void run_prove_settings(struct action *action, int step);
 
 /* view.c */

@@ -13,7 +13,7 @@ void run_check_settings(struct action *action, int step)
 {
     enum { START, CHECKED, DONE };
     switch (step) {
-    case START: action_call(action, run_agent_configure, CHECKED); return;
+    case START: action_call(action, run_agent_call, CHECKED); return;
     case CHECKED:
         action_rescue(action, DONE);
         action_call(action, run_prove_logins, DONE);
@@ -107,7 +107,7 @@ void run_prove_settings(struct action *action, int step)
         return;
     case CONFIRM:
         (void)FAILPOINT("settings.proven");
-        action_call(action, run_agent_configure, DONE);
+        action_call(action, run_agent_call, DONE);
         return;
     default: action_return(action); return;
     }
