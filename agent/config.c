@@ -160,6 +160,10 @@ static const struct key clone_keys[] = {
     KEY("on_low_space", struct agent_config, on_low_space, WORD, "refuse", .words = on_low_spaces),
     KEYS_END,
 };
+static const struct key backup_keys[] = {
+    KEY_IMPLIED("scratch_dir", struct agent_config, scratch_dir, PATH, "beside the data"),
+    KEYS_END,
+};
 static const struct key discarded_keys[] = {
     KEY("max_size", struct agent_config, discarded_max_bytes, SIZE, "1GB"),
     KEYS_END,
@@ -199,6 +203,7 @@ const struct key agent_config_keys[] = {
     {.name = "postgres", .shape = KEY_MAP, .keys = postgres_keys, .check = check_postgres},
     {.name = "pooler", .shape = KEY_MAP, .keys = pooler_keys, .check = check_pooler},
     {.name = "clone", .shape = KEY_MAP, .keys = clone_keys, .check = check_clone},
+    {.name = "backup", .shape = KEY_MAP, .keys = backup_keys},
     {.name = "discarded", .shape = KEY_MAP, .keys = discarded_keys},
     {.name = "settings", .shape = KEY_MAP, .keys = settings_keys},
     {.name = "health", .shape = KEY_MAP, .keys = health_keys, .check = check_health},

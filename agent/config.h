@@ -43,6 +43,7 @@ struct agent_config {
     unsigned n_command;
     char command[COMMAND_ARGUMENTS_MAX][TEXT_SIZE];
     enum on_low_space on_low_space;
+    char scratch_dir[PATH_SIZE_MAX]; /* Empty: beside the data. */
     uint64_t discarded_max_bytes;
     struct allowance allowed;
     char health_listen[80];

@@ -8,7 +8,7 @@
 
 static int held_fd = -1;
 
-static int take(const char *state_dir, const char *name)
+int lock_take(const char *state_dir, const char *name)
 {
     int fd = open(TEXT("%s/%s", state_dir, name), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (fd >= 0 && fcntl(fd, F_SETLK, &(struct flock){.l_type = F_WRLCK}) != 0) {
@@ -20,8 +20,7 @@ static int take(const char *state_dir, const char *name)
     return fd;
 }
 
-/* -1: a process that this one cannot see. */
-static pid_t find_holder(const char *state_dir, const char *name)
+pid_t lock_find_holder(const char *state_dir, const char *name)
 {
     struct flock lock = {.l_type = F_WRLCK};
     int fd = open(TEXT("%s/%s", state_dir, name), O_RDONLY | O_CLOEXEC);
@@ -35,18 +34,18 @@ static pid_t find_holder(const char *state_dir, const char *name)
 
 bool lock_as_agent(const char *state_dir)
 {
-    return take(state_dir, "agent.lock") >= 0;
+    return lock_take(state_dir, "agent.lock") >= 0;
 }
 
 bool lock_agent_is_running(const char *state_dir)
 {
-    return find_holder(state_dir, "agent.lock") != 0;
+    return lock_find_holder(state_dir, "agent.lock") != 0;
 }
 
 /* The file has the length 1 while it is in use, which needs no space on a full disk. */
 bool lock_try(const char *state_dir, bool *ret_was_broken)
 {
-    int fd = take(state_dir, "operation.lock");
+    int fd = lock_take(state_dir, "operation.lock");
     if (fd < 0) {
         return false;
     }
@@ -67,7 +66,7 @@ void lock_release(void)
 
 pid_t lock_holder(const char *state_dir)
 {
-    pid_t pid = find_holder(state_dir, "operation.lock");
+    pid_t pid = lock_find_holder(state_dir, "operation.lock");
     return pid > 0 ? pid : 0;
 }
 

@@ -21,6 +21,11 @@ bool lock_as_agent(const char *state_dir);
 /* Not for the agent itself, for the same reason. */
 bool lock_agent_is_running(const char *state_dir);
 
+/* Any other lock, in the file @name. Closing the descriptor releases it. -1 with errno EAGAIN: it has a holder. */
+int lock_take(const char *state_dir, const char *name);
+/* 0: nobody; -1: a process that this one cannot see. */
+pid_t lock_find_holder(const char *state_dir, const char *name);
+
 /* What the holder last gave to job_progress(), or NULL. */
 json_t *lock_read_progress(const char *state_dir);
 

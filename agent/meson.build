@@ -1,3 +1,4 @@
+subdir('backup')
 subdir('barrier')
 subdir('health')
 subdir('pooler')
@@ -5,9 +6,10 @@ subdir('process')
 subdir('supervisor')
 subdir('worker')
 
-agent_needs = [admission_dep, cluster_dep, declaration_dep, keys_dep, pg_dep, policy_dep, server_files_dep, vip_dep]
+agent_needs = [admission_dep, cluster_dep, declaration_dep, hooks_dep, keys_dep, pg_dep, policy_dep,
+  repository_dep, server_files_dep, vip_dep]
 agent_library = static_library('agent', agent_process_sources, agent_supervisor_sources, agent_worker_sources,
-  agent_barrier_sources, agent_health_sources, agent_pooler_sources,
+  agent_backup_sources, agent_barrier_sources, agent_health_sources, agent_pooler_sources,
   'activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c', 'postmaster.c',
   'local_pooler.c', 'settings.c', 'trial.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)

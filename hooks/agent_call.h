@@ -6,7 +6,7 @@
  *                                            .epoch = record->epoch, .stamp = stamp, .timeout_ms = 60000},
  *                      on_started);
  *
- * Ask config_has_agents() first. The verbs and their arguments are listed in agent/worker/verbs.c, which also says how
+ * Ask config_has_agents() first. The verbs and their arguments are listed in agent/process/verbs.c, which also says how
  * to add one. */
 #ifndef HOOKS_AGENT_CALL_H
 #define HOOKS_AGENT_CALL_H

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "agent/answer.h"
+#include "agent/backup/store.h"
+#include "agent/backup/task.h"
 #include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
@@ -18,7 +20,7 @@
 #include "agent/trial.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/kept.h"
-#include "agent/worker/verbs.h"
+#include "agent/process/verbs.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/lobby.h"
@@ -33,7 +35,8 @@ enum {
     REFUSAL_LOG_EVERY_MS = 10000,
 };
 
-enum kind { KIND_UNKNOWN, KIND_CONTROLLER, KIND_PEER, KIND_DISMISSED };
+/* A courier is another agent of the cluster that fetches the definition of a repository. */
+enum kind { KIND_UNKNOWN, KIND_CONTROLLER, KIND_PEER, KIND_COURIER, KIND_DISMISSED };
 
 struct client {
     struct client *next; /* Newest first. */
@@ -98,10 +101,30 @@ static void answer_status(struct client *client)
     (void)json_object_set_new(json_object_get(answer, "result"), "certificates", expiry_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "vip", vip_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "barrier", direct_describe());
+    (void)json_object_set_new(json_object_get(answer, "result"), "backup",
+                              task_describe_all(&client->agent->config));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);
     }
+    on_answer(client, answer);
+    json_decref(answer);
+}
+
+static void answer_courier(struct client *client, const json_t *request)
+{
+    const char *id = json_text_at(json_object_get(request, "arguments"), "repository");
+    json_t *definition = json_text_is(request, "verb", AGENT_REPOSITORY)
+                             ? store_read_definition(&client->agent->config, id)
+                             : NULL;
+    if (definition == NULL) {
+        fail(client, AGENT_REFUSED,
+             PROBLEM(.code = REASON_CERTIFICATE_REFUSED,
+                     .message = "the agent accepts requests only from the controllers of its group",
+                     .detail = "Another agent gets only the repositories that this one has."));
+        return;
+    }
+    json_t *answer = json_pack("{s:i, s:o}", "code", AGENT_DONE, "result", definition);
     on_answer(client, answer);
     json_decref(answer);
 }
@@ -116,8 +139,10 @@ static bool on_request(void *data, json_t *request)
         dismiss(client);
         return false;
     }
-    if (strcmp(json_text_at(request, "cluster"), config->cluster) != 0 ||
-        strcmp(json_text_at(request, "node"), config->node) != 0) {
+    if (client->kind == KIND_COURIER) {
+        answer_courier(client, request);
+    } else if (strcmp(json_text_at(request, "cluster"), config->cluster) != 0 ||
+               strcmp(json_text_at(request, "node"), config->node) != 0) {
         fail(client, AGENT_REFUSED,
              PROBLEM(.code = REASON_WRONG_SERVER, .message = "the request is for another node or cluster",
                      .detail = "Nothing was changed."));
@@ -184,6 +209,8 @@ static void on_opened(struct tls_stream *stream)
     } else if (is_of_group && is_peer(client, &peer) && tls_stream_speaks(stream, AGENT_PEER_PROTOCOL)) {
         client->kind = KIND_PEER;
         peers_add_listener(&client->listener, stream);
+    } else if (is_of_group && is_peer(client, &peer) && tls_stream_speaks(stream, AGENT_PROTOCOL)) {
+        client->kind = KIND_COURIER;
     } else {
         log_refusal(TEXT("CN=%s, O=%s is not a controller of group %s", peer.name, peer.group,
                          client->agent->config.group));
@@ -203,7 +230,7 @@ static void on_opened(struct tls_stream *stream)
 static void on_received(struct tls_stream *stream, const void *bytes, size_t length)
 {
     struct client *client = stream->data;
-    if (client->kind != KIND_CONTROLLER ||
+    if ((client->kind != KIND_CONTROLLER && client->kind != KIND_COURIER) ||
         !json_reader_feed(&client->reader, bytes, length, on_request, client)) {
         dismiss(client);
     }

@@ -25,7 +25,7 @@
 #include "agent/supervisor/supervisor.h"
 #include "agent/worker/job.h"
 #include "agent/worker/planned_stop.h"
-#include "agent/worker/verbs.h"
+#include "agent/process/verbs.h"
 #include "base/certificate_check.h"
 #include "vip/message.h"
 

@@ -11,6 +11,7 @@
 
 #include "agent/lock.h"
 #include "agent/settings.h"
+#include "agent/worker/aside.h"
 #include "agent/worker/backoff.h"
 #include "agent/worker/copy.h"
 #include "agent/worker/discard.h"
@@ -92,7 +93,7 @@ static void remove_copy(struct job *job)
 void clone_remove_leftovers(struct job *job)
 {
     remove_copy(job);
-    places_clear_old(job);
+    places_clear(job, TEXT("%s/old", job->work));
     remove_entry(job, "old");
     journal_write(job, JOURNAL_NONE);
 }
@@ -129,7 +130,7 @@ static void discard_old_data(struct job *job)
     }
     job_say(job, "deleting the old data to make room for the clone");
     job_step(job, "clone.discarding");
-    places_clear_old(job);
+    places_clear(job, TEXT("%s/old", job->work));
     (void)directory_list(job->place, &names);
     for (size_t i = 0; i < names.n; i++) {
         const char *name = names.list[i];
@@ -442,6 +443,9 @@ void verb_reclone(struct job *job)
         places_require_movable(job);
         primary_identify(job, &primary);
         node_verify_programs(job);
+        if (json_count_at(job->arguments, "restored_epoch") != 0) {
+            aside_keep_data(job, (uint32_t)json_count_at(job->arguments, "restored_epoch"));
+        }
         discard_before_stop(job, &primary);
         if (!has_fresh_copy(job)) {
             /* A copy that was installed and does not start may have its flaw from that standby. */

@@ -14,6 +14,7 @@
 #include "agent/worker/staging.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
+#include "cluster/repository.h"
 #include "cluster/privileged_roles.h"
 
 enum { CONFIRM_MS = 60000, CONFIRM_MOST_MS = 3600000, GUARD_MS = 600000 };
@@ -126,6 +127,8 @@ static void require_permitted(struct job *job, const struct change *change)
         struct program program;
         const char *wanted = json_string_value(value);
         if (permits_parameter(&job->config->allowed, name, wanted) ||
+            (strcmp(name, "archive_command") == 0 &&
+             repository_owns_command(job->config->state_dir, wanted)) ||
             json_equal(value, json_object_get(json_object_get(change->present, "parameters"), name))) {
             continue;
         }

@@ -1,8 +1,8 @@
 # What a worker process does to the server, one request at a time.
-agent_worker_sources = files('admit.c', 'before_stop.c', 'clients.c',
+agent_worker_sources = files('admit.c', 'aside.c', 'before_stop.c', 'clients.c',
   'archive.c', 'archiver.c', 'backoff.c', 'certificates.c', 'check.c', 'clone.c', 'configure.c', 'copy.c', 'crash.c',
   'discard.c', 'effect.c', 'fork.c', 'inventory.c', 'job.c', 'journal.c', 'kept.c', 'last_wal.c', 'local.c', 'node.c',
   'forecast.c',
   'own_files.c', 'places.c', 'planned_stop.c', 'primary.c', 'program.c', 'proof.c', 'relations.c', 'rewind.c',
   'rollback.c', 'show.c', 'shutdown.c', 'snapshot.c', 'source.c', 'staging.c', 'standby_copy.c', 'startup.c', 'tail.c',
-  'target.c', 'unblock.c', 'unit.c', 'verbs.c', 'wal.c', 'waldump.c')
+  'target.c', 'unblock.c', 'unit.c', 'wal.c', 'waldump.c')

@@ -16,6 +16,7 @@
 #include "agent/worker/wal.h"
 #include "base/json_stream.h"
 #include "cluster/reasons.h"
+#include "cluster/repository.h"
 #include "cluster/server_programs.h"
 
 #define CHECK_DATA_DIR "Check postgres.data_dir in its agent.yaml"
@@ -23,6 +24,12 @@
 static bool is_check(const struct job *job)
 {
     return strcmp(job->verb, "check") == 0;
+}
+
+static bool fills_directory(const struct job *job)
+{
+    return strcmp(job->verb, "reclone") == 0 || strcmp(job->verb, AGENT_BACKUP) == 0 ||
+           strcmp(job->verb, AGENT_RESTORE) == 0;
 }
 
 void node_set_version(struct job *job, unsigned version)
@@ -77,10 +84,10 @@ void node_locate(struct job *job)
     (void)file_head(TEXT("%s/PG_VERSION", job->place), version, sizeof version);
     node_set_version(job, (unsigned)strtoul(version, NULL, 10));
     if (job->version == 0 && !is_away && !journal_has_server(job)) {
-        /* Only a clone fills an empty directory, and no failure asks for one: the disk may merely be unmounted. */
+        /* Only an operator has an empty directory filled: the disk may merely be unmounted. */
         bool is_empty = holds_only_own_files(job);
         job->place[0] = '\0';
-        if (!is_empty || (strcmp(job->verb, "reclone") != 0 && !is_check(job))) {
+        if (!is_empty || (!fills_directory(job) && !is_check(job))) {
             job_try_later(job,
                           PROBLEM(.code = REASON_DATA_MISSING,
                                   .message = TEXT("there is no PostgreSQL data directory at %s", job->data),
@@ -176,7 +183,9 @@ void node_verify(struct job *job)
         verify_stamp(job, &stamp, is_running);
     }
     uint64_t identifier = *job->place == '\0' ? 0 : control_read_identifier(job->place);
-    if (identifier != 0 && job->system_identifier != 0 && identifier != job->system_identifier) {
+    /* A restore may have brought another cluster to these hosts. It keeps the data that it finds. */
+    if (identifier != 0 && job->system_identifier != 0 && identifier != job->system_identifier &&
+        json_count_at(job->arguments, "restored_epoch") == 0) {
         refuse_other_server(job,
                             TEXT("%s belongs to another cluster: its system identifier is %" PRIu64
                                  ", not %" PRIu64,

@@ -13,8 +13,6 @@
 
 #include "agent/worker/journal.h"
 
-#define PLACE_PREFIX "/pgregent-clone."
-
 void places_require_movable(struct job *job)
 {
     char path[PATH_MAX];
@@ -99,11 +97,10 @@ char *places_find_disk(char *place)
     return place;
 }
 
-char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX])
+char *places_name(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX])
 {
     char disk[PATH_MAX];
     uint32_t suffix = 0;
-    const char *list = TEXT("%s/places", job->work);
     if (*job->place == '\0' || !link_read(job->place, link, disk)) {
         (void)text_format(disk, sizeof disk, "%s", location);
     }
@@ -115,7 +112,13 @@ char *places_choose(struct job *job, const char *link, const char *location, cha
                            .hint = "Move it out."));
     }
     job_require(job, getrandom(&suffix, sizeof suffix, 0) == sizeof suffix, "name a directory in", disk);
-    (void)text_format(ret_place, PATH_MAX, "%s" PLACE_PREFIX "%08" PRIx32, disk, suffix);
+    return text_format(ret_place, PATH_MAX, "%s" PLACE_PREFIX "%08" PRIx32, disk, suffix);
+}
+
+char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX])
+{
+    const char *list = TEXT("%s/places", job->work);
+    (void)places_name(job, link, location, ret_place);
     FILE *file = fopen(list, "ae");
     bool is_written = file != NULL && fprintf(file, "%s\n", ret_place) > 0;
     if (file != NULL) {
@@ -210,14 +213,13 @@ static void clear_place(struct job *job, const char *place)
     }
 }
 
-void places_clear_old(struct job *job)
+void places_clear(struct job *job, const char *directory)
 {
     struct names links;
     char place[PATH_MAX];
-    const char *old = TEXT("%s/old", job->work);
-    places_list_links(old, &links);
+    places_list_links(directory, &links);
     for (size_t i = 0; i < links.n; i++) {
-        if (link_read(old, links.list[i], place) && !is_in_use(job, place)) {
+        if (link_read(directory, links.list[i], place) && !is_in_use(job, place)) {
             clear_place(job, place);
         }
     }

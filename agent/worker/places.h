@@ -6,6 +6,8 @@
 
 #include "agent/worker/job.h"
 
+#define PLACE_PREFIX "/pgregent-clone."
+
 /* Refuses if a mount point is among the files that a repair has to move. */
 void places_require_movable(struct job *job);
 
@@ -25,6 +27,8 @@ char *places_find_disk(char *place);
 /* Records a new directory, not yet created, where the node's @link leads. If the node has no such link, it is in
  * @location, where the primary has it. */
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
+/* The same without recording it. */
+char *places_name(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
 
 /* The bytes available on the disk of @directory, which joins the @devices. 0 if it is among them already. */
 uint64_t places_count_free_bytes(const char *directory, struct names *devices);
@@ -35,8 +39,8 @@ uint64_t places_free_bytes(const struct job *job);
 /* Forgets the recorded places, and with @removes also their contents. */
 void places_forget(struct job *job, bool removes);
 
-/* Removes what the server in old/ has on other disks. Its links stay. */
-void places_clear_old(struct job *job);
+/* Removes what the server in @directory, such as old/, has on other disks. Its links stay. */
+void places_clear(struct job *job, const char *directory);
 
 /* Writes the server in @directory to all its disks. */
 void places_sync(struct job *job, const char *directory);

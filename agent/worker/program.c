@@ -30,13 +30,16 @@ static _Noreturn void execute(const struct job *job, const struct program *progr
                               pid_t worker)
 {
     /* Nothing may go on writing to the data directory once the lock is free. */
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != worker || dup2(output_fd, STDOUT_FILENO) < 0 ||
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != worker ||
+        dup2(program->output_fd != 0 ? program->output_fd : output_fd, STDOUT_FILENO) < 0 ||
         dup2(output_fd, STDERR_FILENO) < 0) {
         _exit(127);
     }
     (void)signal(SIGPIPE, SIG_DFL);
-    if (!program->starts_server) {
+    if (!program->starts_server && !program->is_apart) {
         (void)setenv(MARKER, job->config->state_dir, 1);
+    }
+    if (!program->starts_server) {
         (void)setenv("LC_ALL", "C", 1); /* Its messages are parsed. */
     }
     if (program->password != NULL) {

@@ -10,6 +10,8 @@ struct program {
     const char *const *arguments; /* The first is the program; without a slash it is looked up in PATH. */
     const char *password;         /* For PGPASSWORD, since every user can read a command line. May be NULL. */
     bool starts_server;           /* Its children are meant to outlive the worker. */
+    bool is_apart;                /* It runs beside the holder of the lock, which must not end it. */
+    int output_fd;                /* Unless 0, standard output goes there. */
     bool has_no_deadline;         /* Otherwise the job fails at its deadline. */
     void *data;
     /* Optional. True: the line was used, and is left out of @output. */

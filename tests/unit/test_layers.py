@@ -20,8 +20,9 @@ LAYERS = [
     "setup/services",
     "setup/survey setup/container setup/leave health hooks agent",
     "agent/barrier agent/health agent/worker agent/supervisor cli controller/core",
-    "agent/pooler",
-    "agent/process cli/setup controller/service/config controller/act/action controller/core/format1",
+    "agent/pooler agent/backup",
+    "agent/process cli/setup cli/backup controller/service/config controller/act/action"
+    " controller/core/format1",
     "controller/act/steps",
     "controller/diagnosis/snapshot",
     "controller/diagnosis/check",
@@ -31,7 +32,7 @@ LAYERS = [
     "controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
-    "controller/reconcilers/settings",
+    "controller/reconcilers/settings controller/reconcilers/backups",
     "controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",
 ]

@@ -3,7 +3,7 @@
  * or job_refuse(). hooks/agent_call.h calls it from a controller.
  *
  * The verb `status` changes nothing and is answered by the agent itself (control.c). */
-#include "agent/worker/verbs.h"
+#include "agent/process/verbs.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,6 +14,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "agent/backup/actions.h"
 #include "agent/lock.h"
 #include "agent/worker/planned_stop.h"
 #include "agent/worker/admit.h"
@@ -33,6 +34,7 @@
 #include "agent/worker/unblock.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "cluster/repository.h"
 
 enum {
     TIMEOUT_MOST_MS = 7 * 86400000,
@@ -81,6 +83,8 @@ static const struct verb {
     {"reclone", verb_reclone, CHANGES},
     {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
+    {AGENT_BACKUP, verb_backup, READS}, /* cluster/repository.h */
+    {AGENT_RESTORE, verb_restore, CHANGES},
     {"hold_archiver", verb_hold_archiver, READS},             /* archiver.h */
     {"can_skip_checkpoint", verb_can_skip_checkpoint, READS}, /* last_wal.h */
     {"confirm_demote", verb_confirm_demote, READS},           /* server.h */

@@ -1,0 +1,238 @@
+#include "agent/backup/actions.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "agent/backup/pgbackrest.h"
+#include "agent/backup/scratch.h"
+#include "agent/backup/task.h"
+#include "agent/worker/aside.h"
+#include "agent/worker/local.h"
+#include "agent/worker/places.h"
+#include "agent/worker/server.h"
+#include "base/json_stream.h"
+
+enum { LOOK_EVERY_MS = 50 };
+
+/* --- Setting a repository up */
+
+/* A path that only looks shared would split the archive between the hosts. */
+static void prove_shared(struct job *job, const struct repository *repository)
+{
+    char text[REPOSITORY_ID_SIZE];
+    const char *path = TEXT("%s/.pgregent-test", repository->location);
+    if (access(repository->location, W_OK) != 0) {
+        job_refuse(job, PROBLEM(.code = "repository_unusable",
+                                .message = PHRASE("%s is not a directory that PostgreSQL's user may write to",
+                                                  repository->location),
+                                .hint = "Create it on a file system that every database host mounts."));
+    }
+    if (json_text_is(job->arguments, "token", "leave")) {
+        job_require(job, file_replace(path, repository->id, true), "write", path);
+    } else if (strcmp(file_head(path, text, sizeof text), repository->id) != 0) {
+        job_refuse(
+            job,
+            PROBLEM(.code = "repository_not_shared",
+                    .message =
+                        PHRASE("%s is not the same directory as on the other hosts", repository->location),
+                    .hint = "Mount one file system there on every database host, with the same user id for "
+                            "postgres, or use S3."));
+    } else if (json_text_is(job->arguments, "token", "take")) {
+        (void)unlink(path);
+    }
+}
+
+static bool has_other(struct job *job, const char *name)
+{
+    struct program program;
+    const char *value = server_show(job, name, &program);
+    return value != NULL && *value != '\0' && strcmp(value, "(disabled)") != 0 &&
+           !repository_owns_command(job->config->state_dir, value);
+}
+
+/* What the controllers may know of it. */
+static json_t *describe(const struct job *job, const struct repository *repository)
+{
+    const json_t *options = json_object_get(repository->definition, "options");
+    char command[PHRASE_SIZE];
+    return json_pack(
+        "{s:s, s:s, s:s, s:o}", "location", repository->location, "stanza", repository->stanza,
+        "archive_command", repository_archive_command(job->config->state_dir, repository->stanza, command),
+        "retention",
+        json_sprintf("%lu %s", strtoul(json_text_at(options, "repo1-retention-full"), NULL, 10),
+                     json_text_is(options, "repo1-retention-full-type", "time") ? "days" : "full backups"));
+}
+
+static void test(struct job *job)
+{
+    struct survey survey;
+    struct program program;
+    store_open_repository(job, &survey.repository);
+    if (*survey.repository.location == '/') {
+        prove_shared(job, &survey.repository);
+    }
+    survey_open(job, &survey);
+    json_t *shown = describe(job, &survey.repository);
+    const bool has_timeout =
+        server_show(job, "archive_timeout", &program) != NULL && strcmp(program.output, "0") != 0;
+    job->result = json_pack("{s:o, s:o, s:b, s:I, s:b, s:b}", "shown", shown, "system_identifier",
+                            json_sprintf("%" PRIu64, survey.catalog.system_identifier), "is_older",
+                            survey.catalog.version < job->version, "backups",
+                            (json_int_t)survey.catalog.n_backups, "archives_elsewhere",
+                            has_other(job, "archive_command") ||
+                                (job->version >= 15 && has_other(job, "archive_library")),
+                            "has_timeout", has_timeout);
+}
+
+static void create(struct job *job)
+{
+    struct repository repository;
+    store_open_repository(job, &repository);
+    pgbackrest_run(
+        job, &repository,
+        ARGUMENTS(json_is_true(json_object_get(job->arguments, "upgrades")) ? "stanza-upgrade"
+                                                                            : "stanza-create",
+                  "--io-timeout=10"),
+        NULL,
+        PROBLEM(.code = "repository_unusable",
+                .message = PHRASE("could not create the stanza in %s", repository.location),
+                .hint =
+                    "Check that the keys may write there, and that this pgBackRest supports your PostgreSQL."));
+}
+
+/* A host that has joined later must see the stanza too. */
+static void use(struct job *job)
+{
+    struct survey survey;
+    survey_open(job, &survey);
+    if (survey.catalog.system_identifier == 0) {
+        survey_read_archive(job, &survey);
+    }
+    store_use_repository(job, &survey.repository);
+}
+
+/* --- Before a restore */
+
+/* Recovery stops before the first commit after its target, so it needs one. */
+static void mark(struct job *job)
+{
+    PGresult *commit = local_ask(
+        job, "SET synchronous_commit = local; SET transaction_read_only = off;"
+             " SELECT pg_current_wal_insert_lsn(), (extract(epoch FROM clock_timestamp()) * 1000)::int8,"
+             " txid_current()");
+    PGresult *segment =
+        local_ask(job, "SELECT pg_walfile_name(pg_switch_wal()), current_setting('archive_mode') <> 'off'");
+    const char *ready = TEXT("%s/pg_wal/archive_status/%s.ready", job->data, PQgetvalue(segment, 0, 0));
+    if (*PQgetvalue(segment, 0, 1) != 't') {
+        job_refuse(job, PROBLEM(.code = "backup_failed", .message = "archive_mode is off",
+                                .hint = "Run \"pgregent backup setup\" again."));
+    }
+    while (path_exists(ready)) {
+        job_wait(job, LOOK_EVERY_MS, "the primary did not archive its WAL");
+    }
+    job->result = json_pack("{s:s, s:I}", "lsn", PQgetvalue(commit, 0, 0), "time_ms",
+                            (json_int_t)strtoll(PQgetvalue(commit, 0, 1), NULL, 10));
+    PQclear(commit);
+    PQclear(segment);
+}
+
+static void plan(struct job *job)
+{
+    struct plan made;
+    struct scratch scratch;
+    struct names ignored = {0};
+    plan_restore(job, &made);
+    scratch_locate(job,
+                   json_is_true(json_object_get(job->arguments, "beside")) ? SCRATCH_BESIDE : SCRATCH_RESTORE,
+                   &scratch);
+    scratch_map_tablespaces(job, &scratch, &made, &ignored);
+    scratch_require_room(job, &scratch, made.backup->size_bytes);
+    if (scratch.use == SCRATCH_RESTORE) {
+        places_require_movable(job);
+    }
+    job->result = plan_encode(&made);
+    (void)json_object_set_new(job->result, "shown", describe(job, &made.survey.repository));
+}
+
+static void room(struct job *job)
+{
+    struct scratch scratch;
+    struct names links;
+    char place[PATH_MAX];
+    scratch_locate(job, SCRATCH_RESTORE, &scratch);
+    places_list_links(job->place, &links);
+    for (size_t i = 0; i < links.n; i++) {
+        if (starts_with(links.list[i], "pg_tblspc/") && link_read(job->place, links.list[i], place)) {
+            names_add(&scratch.disks, places_find_disk(place));
+        }
+    }
+    names_release(&links);
+    scratch_require_room(job, &scratch, json_count_at(job->arguments, "size_bytes"));
+}
+
+static void release(struct job *job)
+{
+    job_answer(job); /* It may take minutes. */
+    aside_release_kept(job);
+}
+
+/* --- Tasks */
+
+static void take_survey(struct job *job)
+{
+    task_finish(job, json_pack("{s:o}", "catalog", survey_summarize(job)));
+}
+
+static const struct kind {
+    const char *name, *slot;
+    void (*run)(struct job *job);
+    void (*clean)(struct job *job); /* The same for all kinds of a slot. */
+} kinds[] = {
+    {"survey", SLOT_WORK, take_survey, take_remove_proof},
+    {"backup", SLOT_WORK, take_backup, take_remove_proof},
+    {"proof", SLOT_WORK, take_proof, take_remove_proof},
+    {"server", SLOT_SERVER, take_serve, NULL},
+    {"copy", SLOT_COPY, install_make_copy, install_remove_copy},
+};
+
+static const struct kind *find_kind(struct job *job)
+{
+    for (const struct kind *kind = kinds; kind < kinds + sizeof kinds / sizeof kinds[0]; kind++) {
+        if (json_text_is(job->arguments, "kind", kind->name) ||
+            json_text_is(job->arguments, "slot", kind->slot)) {
+            return kind;
+        }
+    }
+    job_refuse(job, PROBLEM(.code = "request_invalid", .message = "the agent does not know this task"));
+}
+
+static void start(struct job *job)
+{
+    const struct kind *kind = find_kind(job);
+    task_begin(job, kind->slot, kind->clean);
+    kind->run(job);
+}
+
+static void clear(struct job *job)
+{
+    const struct kind *kind = find_kind(job);
+    task_clear(job, kind->slot, kind->clean);
+}
+
+void verb_backup(struct job *job)
+{
+    static const struct {
+        const char *name;
+        void (*run)(struct job *job);
+    } actions[] = {{"test", test}, {"create", create}, {"use", use},     {"mark", mark},      {"plan", plan},
+                   {"room", room}, {"start", start},   {"clear", clear}, {"release", release}};
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+        if (json_text_is(job->arguments, "action", actions[i].name)) {
+            actions[i].run(job);
+            return;
+        }
+    }
+    job_refuse(job, PROBLEM(.code = "request_invalid", .message = "the agent does not know this action"));
+}

@@ -1,0 +1,26 @@
+/* Runs pgBackRest for a repository. A failure ends the job with pgBackRest's own words, without any key. */
+#ifndef BACKUP_PGBACKREST_H
+#define BACKUP_PGBACKREST_H
+
+#include "agent/backup/store.h"
+#include "agent/worker/program.h"
+
+#define REPOSITORY_HINT                                                                                             \
+    "Check the network, and the repository's address and keys. To correct those, pass --repo and --repo-config to " \
+    "\"pgregent backup setup\"."
+
+/* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline. */
+void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
+                    struct program *program, struct problem failure);
+
+/* The output of a command that only reads. The caller frees it. */
+char *pgbackrest_read(struct job *job, const struct repository *repository, const char *const *arguments);
+
+/* For program.on_line with --log-level-console=detail: publishes the task's progress. @data is the phase. */
+bool pgbackrest_on_line(struct job *job, void *data, const char *line);
+
+/* The first error in @output, on one line. */
+char *pgbackrest_find_error(const struct repository *repository, const char *output,
+                            char ret_text[PHRASE_SIZE]);
+
+#endif

@@ -1,0 +1,74 @@
+/* Roles go back in time with the data. Controllers and standbys could not log in with the passwords of the past, and a
+ * backup from before `pgregent init` has no such roles. */
+#include <inttypes.h>
+#include <libpq-fe.h>
+
+#include "agent/backup/scratch.h"
+#include "agent/worker/server.h"
+#include "base/json_stream.h"
+#include "base/passfile.h"
+#include "base/pg_blocking.h"
+#include "base/pg_options.h"
+#include "base/scram.h"
+#include "cluster/grants.h"
+#include "cluster/policy.h"
+
+static void run(struct job *job, PGconn *connection, const char *sql)
+{
+    struct error err;
+    PGresult *result = pg_blocking_run(connection, sql, NULL, NULL, &err);
+    if (result == NULL) {
+        job_refuse(job, PROBLEM(.code = "restore_failed",
+                                .message = "could not set up pgregent's roles in the restored data",
+                                .detail = err.message));
+    }
+    PQclear(result);
+}
+
+static void put_role(struct job *job, PGconn *connection, const char *name, const char *options,
+                     const char *verifier)
+{
+    run(job, connection,
+        TEXT("DO $$BEGIN IF to_regrole('%1$s') IS NULL THEN CREATE ROLE %1$s; END IF; END$$;"
+             "ALTER ROLE %1$s LOGIN %2$s PASSWORD '%3$s' VALID UNTIL 'infinity'",
+             name, options, verifier));
+}
+
+void roles_renew(struct job *job, const json_t *server)
+{
+    const char *verifier = json_text_at(job->arguments, "verifier");
+    char text[SCRAM_TEXT_SIZE], probe[SCRAM_TEXT_SIZE];
+    struct passfile passfile;
+    struct program program;
+    if (!scram_is_verifier(verifier) ||
+        passfile_load(INIT_REPLICATION_PASSFILE, INIT_REPLICATION_ROLE, &passfile, NULL) != ERR_OK) {
+        return; /* The cluster was set up by hand. */
+    }
+    PGconn *connection = PQconnectdbParams(
+        ARGUMENTS("host", "port", "dbname", "options"),
+        ARGUMENTS(
+            json_text_at(server, "socket_dir"), TEXT("%" PRIu64, json_count_at(server, "port")), "postgres",
+            "-c default_transaction_read_only=off -c log_min_error_statement=panic -c log_statement=none"
+            " -c session_preload_libraries= -c session_replication_role=replica " PG_OWN_OPTIONS),
+        0);
+    run(job, connection, "BEGIN");
+    put_role(job, connection, INIT_CONTROLLER_ROLE,
+             job->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION", verifier);
+    put_role(job, connection, INIT_REPLICATION_ROLE, "REPLICATION",
+             scram_format(passfile.password, passfile.password, text));
+    put_role(job, connection, PROBE_ROLE, "",
+             scram_format(scram_derive(passfile.password, PROBE_ROLE, probe), job->config->cluster, text));
+    run(job, connection,
+        GRANTS_SQL ";" POLICY_GRANTS_SQL "; GRANT CONNECT ON DATABASE " PROBE_DATABASE " TO " PROBE_ROLE);
+    run(job, connection,
+        TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS %s",
+             passfile.generation > 0 ? TEXT("'" PASSWORDS_COMMENT "%" PRId64 "'", passfile.generation)
+                                     : "NULL"));
+    const char *command = server_show(job, "restore_command", &program);
+    run(job, connection,
+        TEXT("%s; %s; %s; %s; COMMIT", job->version >= 14 ? GRANTS_FROM_14_SQL : "",
+             job->version >= 15 ? GRANTS_FROM_15_SQL : "",
+             job->version >= 15 && command != NULL && *command != '\0' ? GRANT_FOR_ARCHIVE_SQL : "",
+             job->version >= 17 ? GRANTS_FROM_17_SQL : ""));
+    PQfinish(connection);
+}

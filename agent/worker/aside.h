@@ -1,0 +1,27 @@
+/* Data directories beside the node's own: the data from before a restore, and restored copies.
+ *
+ * They are on the same file system, so that they can change places with it. Each has configuration files of its own, with
+ * which its server is read-only, has no TCP port, archives nothing and starts no background worker. */
+#ifndef AGENT_ASIDE_H
+#define AGENT_ASIDE_H
+
+#include "agent/worker/job.h"
+
+#define KEPT_LIST "kept-data" /* In state_dir: a line for each directory of aside_keep_data(). */
+
+/* DATA_DIR.pgregent, or a directory in WORK_DIRECTORY if data_dir is a mount point or its parent is closed. Creates it. */
+char *aside_make_directory(struct job *job, char ret_path[PATH_MAX]);
+
+/* Writes those configuration files into @directory, with @more at the end of postgresql.conf. */
+void aside_configure(struct job *job, const char *directory, const char *more);
+
+/* Stops the server in @directory, if there is one, and deletes it on all its disks. */
+void aside_remove(struct job *job, const char *directory);
+
+/* Stops the node's server and keeps its data, once for each @epoch. The node is left as after a discard (journal.h). */
+void aside_keep_data(struct job *job, uint32_t epoch);
+
+json_t *aside_list_kept(const struct agent_config *config);
+void aside_release_kept(struct job *job);
+
+#endif

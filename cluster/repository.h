@@ -1,0 +1,73 @@
+/* The definition of a backup repository, and what controllers and agents say to each other about it.
+ *
+ *     {"location": "s3://bucket/main", "stanza": "main", "salt": "…", "options": {"repo1-s3-key": "…"}}
+ *
+ * It holds the keys, so no controller sees it. Root gives it to the agent of one host, and the other agents fetch it from
+ * there with the verb `repository`, which only an agent of the cluster may use. The controllers know its hash, the *id*,
+ * and can only choose among the definitions that root has made.
+ *
+ * The verb `backup` has the argument "action". Most also take "repository", the id, and "source", the name, host and
+ * agent_port of a node that has it.
+ *
+ *   test     Changes no server. Refuses a repository that this host cannot use. "token" is "leave", "expect" or "take":
+ *            a file by which the hosts prove that they share a path.
+ *   create   On the primary: creates the stanza.
+ *   use      Makes it the repository of archive_command.
+ *   mark     On the primary: commits, and waits until that is archived. The result has "lsn" and "time_ms".
+ *   plan     Finds the backup and the timeline for the target "to", or refuses it.
+ *   room     Refuses unless a clone of "size_bytes" fits beside the node's data.
+ *   start    Begins the task "id" of a "kind", and answers at once. It does nothing if that task runs or has ended.
+ *   clear    Ends the task "id" in "slot", and removes what it has left.
+ *   release  Deletes the data that restores have kept.
+ *
+ * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced.
+ *
+ * The result of `status` has this member. Each slot holds one task, whose "state" is "running", "done", "failed" or
+ * "interrupted".
+ *
+ *     "backup": {"repository": "ID", "kept": ["/var/lib/…/before-restore-…"],
+ *                "tasks": {"work": {"id": 7, "kind": "backup", "state": "running", "phase": "copying", "percent": 40}}} */
+#ifndef CLUSTER_REPOSITORY_H
+#define CLUSTER_REPOSITORY_H
+
+#include <jansson.h>
+
+#include "base/error.h"
+
+#define AGENT_BACKUP     "backup"
+#define AGENT_RESTORE    "restore"
+#define AGENT_REPOSITORY "repository"
+
+#define SLOT_WORK   "work"   /* The kinds "survey", "backup" and "proof" */
+#define SLOT_SERVER "server" /* On the primary, during a backup on a standby */
+#define SLOT_COPY   "copy"   /* Of `pgregent restore` */
+
+/* In the agent's state_dir. The directory has each definition as ID.json, and the id that is in use. */
+#define BACKUP_DIRECTORY  "backup"
+#define BACKUP_ID_IN_USE  BACKUP_DIRECTORY "/repository"
+#define PGBACKREST_CONFIG "pgbackrest.conf"
+
+enum { REPOSITORY_ID_SIZE = 33, BACKUP_PORT = 7435 };
+
+/* Adds the options in the text of a pgBackRest configuration file to @options. Of the sections it takes the global
+ * one and that of @stanza, and leaves out what belongs to one host. ERR_INVALID never quotes a value. */
+int repository_read_options(const char *text, const char *stanza, json_t *options, struct error *err);
+
+/* Takes over @options, and adds the defaults. @location is s3://BUCKET/PATH or an absolute path; NULL: the options name
+ * it. The result has no salt yet. NULL: see @err. */
+json_t *repository_define(const char *location, const char *stanza, json_t *options, struct error *err);
+
+/* ERR_INVALID unless @definition can be written to a configuration file, and names no program. */
+int repository_check(const json_t *definition, struct error *err);
+
+char *repository_id(const json_t *definition, char ret_id[REPOSITORY_ID_SIZE]);
+bool repository_is_id(const char *text);
+
+/* Overwrites each key of @definition in @text. */
+void repository_hide_secrets(const json_t *definition, char *text);
+
+char *repository_archive_command(const char *state_dir, const char *stanza, char ret_command[PHRASE_SIZE]);
+/* Is @command one of those, for any stanza? */
+bool repository_owns_command(const char *state_dir, const char *command);
+
+#endif
