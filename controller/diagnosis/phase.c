@@ -32,7 +32,9 @@ bool is_busy(const struct core *core)
 
 const char *recovery_title(const struct recovery *recovery)
 {
-    return recovery->restarts ? "restart" : recovery_kind_names[recovery->kind];
+    return recovery->restarts   ? "restart"
+           : recovery->restores ? "restore"
+                                : recovery_kind_names[recovery->kind];
 }
 
 int64_t pause_end_ms(const struct core *core)

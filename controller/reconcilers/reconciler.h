@@ -54,6 +54,8 @@ struct reconciler_host {
      * caller returns to the loop. */
     const json_t *(*agent_settings)(void *data, const struct core *core, uint32_t node,
                                     uint64_t *ret_asked_ms);
+    /* The same for the member "backup" (cluster/repository.h). */
+    const json_t *(*agent_backup)(void *data, const struct core *core, uint32_t node);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
     /* Has the failover or switchover of another cluster than @core's just begun? Periodic work then waits. */

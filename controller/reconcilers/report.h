@@ -11,6 +11,10 @@
 /* The table of conflicts reads these, too. */
 #define SETTINGS_MEMO "settings"
 #define SHUTDOWN_MEMO "shutdown"
+#define RESTORE_MEMO  "restore"
+/* A restore removes the first, and the API lists the backups in the second. */
+#define ARCHIVE_MEMO "archive"
+#define BACKUPS_MEMO "backups"
 
 struct reconciler_report {
     json_t *members;  /* Object: added to the cluster's JSON. */

@@ -112,6 +112,8 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
                    (int)strspn(version, "0123456789abcdefghijklmnopqrstuvwxyz.+-~"), version);
     json_decref(contact->progress);
     contact->progress = read_progress(json_object_get(result, "progress"));
+    json_decref(contact->backup);
+    contact->backup = json_incref(json_object_get(result, "backup"));
     json_decref(contact->settings);
     contact->settings = json_incref(json_object_get(result, "settings"));
     contact->settings_asked_ms = contact->asked_ms;

@@ -27,8 +27,9 @@ static void hang_up(struct contact *contact)
     json_decref(contact->discarded);
     json_decref(contact->findings);
     json_decref(contact->settings);
+    json_decref(contact->backup);
     contact->link = NULL;
-    contact->progress = contact->discarded = contact->findings = contact->settings = NULL;
+    contact->progress = contact->discarded = contact->findings = contact->settings = contact->backup = NULL;
     contact->is_asking = contact->has_answered = false;
 }
 
@@ -319,6 +320,12 @@ const json_t *agents_find_settings(const void *self, uint32_t node, uint64_t *re
     const struct contact *contact = &((const struct watch *)self)->contacts[node];
     *ret_asked_ms = contact->settings_asked_ms;
     return !contact->has_answered ? NULL : contact->settings == NULL ? json_null() : contact->settings;
+}
+
+const json_t *agents_find_backup(const void *self, uint32_t node)
+{
+    const struct contact *contact = &((const struct watch *)self)->contacts[node];
+    return !contact->has_answered ? NULL : contact->backup == NULL ? json_null() : contact->backup;
 }
 
 const struct reconciler agents_reconciler = {.name = "agent",

@@ -24,7 +24,8 @@ static const char archiver_sql[] =
     " pg_size_bytes(current_setting('wal_keep_size')), flush.lsn, ready.oldest, ready.segments,"
     " coalesce(greatest(extract(epoch FROM clock_timestamp() - ready.since), 0) * 1000, 0)::int8, ready.histories = 0,"
     " last_archived_time > coalesce(last_failed_time, '-infinity'),"
-    " ready.files > 0 AND last_failed_time > coalesce(last_archived_time, '-infinity'), last_failed_wal"
+    " ready.files > 0 AND last_failed_time > coalesce(last_archived_time, '-infinity'), last_failed_wal,"
+    " CASE WHEN ready.segments = 0 THEN (extract(epoch FROM last_archived_time) * 1000)::int8 END"
     " FROM pg_stat_archiver, flush, LATERAL (SELECT count(*) AS files,"
     "  min(left(name, 24) COLLATE \"C\") FILTER (WHERE length(name) = 30) AS oldest,"
     "  count(*) FILTER (WHERE length(name) = 30) AS segments, min(modification) AS since,"
@@ -41,7 +42,8 @@ enum {
     HISTORY,
     SUCCEEDED,
     FAILING,
-    FAILED
+    FAILED,
+    ARCHIVED
 };
 
 /* The statistics lack the last segment, which is archived after they are saved. But a rewind or clone, which would replace
@@ -84,6 +86,8 @@ static bool read_archiver(const struct action *action, struct archiver *ret_arch
     if (strlen(failed) < FAILED_SIZE && failed[strspn(failed, "0123456789ABCDEF.abchikloprstuy")] == '\0') {
         (void)snprintf(archiver.failed, sizeof archiver.failed, "%s", failed);
     }
+    archiver.archived_ms = (int64_t)read_number(action, ARCHIVED);
+    archiver.archived_ms = archiver.archived_ms != 0 ? archiver.archived_ms : ret_archiver->archived_ms;
     *ret_archiver = archiver;
     return true;
 }

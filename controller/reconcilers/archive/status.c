@@ -95,6 +95,11 @@ void archive_report(const struct core *core, const struct archive_progress *prog
                   "waiting", archiver == NULL ? json_null() : json_integer((json_int_t)archiver->waiting),
                   "failing", archiver == NULL ? json_null() : json_boolean(archiver->is_failing), "inherited",
                   (json_int_t)inherited, "gap", show_gap(&progress->gap)));
+    char time[CLOCK_TEXT_SIZE];
+    (void)json_object_set_new(json_object_get(report->members, "archive"), "archived_until",
+                              archiver == NULL || archiver->archived_ms == 0
+                                  ? json_null()
+                                  : json_string(clock_format(archiver->archived_ms, time, sizeof time)));
     report_gauge(report, "pgregent_archive_gap_files",
                  "WAL files that the archive may lack after a promotion.", NULL, (double)progress->gap.files);
     report_gauge(report, "pgregent_archive_inherited_files",

@@ -7,8 +7,6 @@
 #include "controller/reconcilers/reconciler.h"
 #include "hooks/agent_call.h"
 
-#define ARCHIVE_MEMO "archive"
-
 enum { FAILED_SIZE = 48 }; /* A .backup file has the longest name. */
 
 enum archive_mode { ARCHIVE_OFF, ARCHIVE_ON, ARCHIVE_ALWAYS };
@@ -22,6 +20,7 @@ struct archiver {
     uint64_t next_segment; /* The oldest one that is not archived. */
     uint64_t waiting;      /* Complete segments that are not archived. */
     uint64_t waited_ms;    /* By the oldest of them. */
+    int64_t archived_ms;   /* Wall clock: when it last finished a file and had none left; 0: unknown. */
     bool has_archived_history;
     bool has_succeeded; /* The last attempt did. */
     bool is_failing;    /* The last attempt failed, and a file is waiting. */

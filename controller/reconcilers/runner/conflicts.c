@@ -13,6 +13,7 @@ enum obstacle {
     NO_MORE,
     BELOW_FORMAT_2,
     BELOW_FORMAT_3,
+    BELOW_FORMAT_4,
     NOT_ADOPTED,
     PAUSED,
     USURPED,
@@ -20,7 +21,9 @@ enum obstacle {
     RECOVERY,   /* It has not closed. */
     RESTART,
     STOP,
-    SETTINGS, /* On trial or being rolled back, and not merely waiting for a restart. */
+    SETTINGS,    /* On trial or being rolled back, and not merely waiting for a restart. */
+    RESTORE,     /* Of the whole cluster, from its first step. */
+    REPLACEMENT, /* It has begun to replace the data. */
     SCHEDULED_SWITCHOVER,
     REPAIR,
     FIRST_REPAIR, /* Without retries, which may go on for ever. */
@@ -28,18 +31,25 @@ enum obstacle {
 
 /* The first one that holds gives the reason code. */
 static const enum obstacle table[INTENT_NR][6] = {
-    [INTENT_RESTART] = {BELOW_FORMAT_2, RESTART, NOT_ADOPTED, PAUSED, RECOVERY},
+    [INTENT_RESTART] = {BELOW_FORMAT_2, RESTART, RESTORE, NOT_ADOPTED, PAUSED, RECOVERY},
     [INTENT_RESTART_NODE] = {NOT_ADOPTED, PAUSED, RECOVERY},
-    [INTENT_STOP] = {NOT_ADOPTED, NO_PRIMARY, RESTART, FIRST_REPAIR},
-    [INTENT_START] = {NOT_ADOPTED, NO_PRIMARY, RESTART},
+    [INTENT_STOP] = {NOT_ADOPTED, REPLACEMENT, NO_PRIMARY, RESTART, FIRST_REPAIR},
+    [INTENT_START] = {NOT_ADOPTED, REPLACEMENT, NO_PRIMARY, RESTART},
     [INTENT_PAUSE] = {STOP},
     [INTENT_CHECK_SETTINGS] = {BELOW_FORMAT_3, NOT_ADOPTED},
-    [INTENT_CHANGE_SETTINGS] = {SETTINGS, RESTART, NOT_ADOPTED, PAUSED, NO_PRIMARY},
+    [INTENT_CHANGE_SETTINGS] = {SETTINGS, RESTART, REPLACEMENT, NOT_ADOPTED, PAUSED, NO_PRIMARY},
     [INTENT_REPLACE_ROLLBACK] = {RESTART, NOT_ADOPTED, PAUSED, NO_PRIMARY},
-    [INTENT_ROTATE_PASSWORDS] = {BELOW_FORMAT_3},
-    [INTENT_AWAIT_RETURN] = {PAUSED, USURPED, RESTART, RECOVERY},
+    /* The restored data has been given the present passwords. */
+    [INTENT_ROTATE_PASSWORDS] = {BELOW_FORMAT_3, RESTORE},
+    [INTENT_AWAIT_RETURN] = {PAUSED, USURPED, RESTART, RESTORE, RECOVERY},
     /* A new primary would drop the schedule, and a repair would lose its source. */
     [INTENT_RETURN] = {SCHEDULED_SWITCHOVER, REPAIR},
+    /* Its timeline would take the number of the restored one. */
+    [INTENT_SWITCHOVER] = {RESTORE},
+    [INTENT_SET_UP_BACKUPS] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTORE, PAUSED, NO_PRIMARY},
+    [INTENT_BACKUP] = {RESTORE, STOP, NO_PRIMARY},
+    [INTENT_RESTORE_BESIDE] = {BELOW_FORMAT_4, NOT_ADOPTED},
+    [INTENT_RESTORE] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTART, STOP, SETTINGS},
 };
 
 /* Returns true. */
@@ -61,7 +71,8 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
     case NO_MORE: return false;
     case BELOW_FORMAT_2:
     case BELOW_FORMAT_3:
-        return core->format < (obstacle == BELOW_FORMAT_2 ? 2U : 3U) &&
+    case BELOW_FORMAT_4:
+        return core->format < 2U + obstacle - BELOW_FORMAT_2 &&
                because(.code = "upgrade_incomplete", .message = "not every controller supports this request",
                        .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");
     case NOT_ADOPTED:
@@ -104,6 +115,15 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
                                          json_count_at(memo, "version"), json_text_at(memo, "operator")),
                        .hint = PHRASE("Follow it with \"pgregent status %s\", then run the command again.",
                                       cluster));
+    case RESTORE:
+    case REPLACEMENT:
+        memo = host->memo(host->data, cluster, RESTORE_MEMO);
+        return json_is_true(json_object_get(memo, obstacle == RESTORE ? "is_under_way" : "is_replacing")) &&
+               because(.code = "restore_running",
+                       .message = PHRASE("%s is restoring the cluster", json_text_at(memo, "operator")),
+                       .hint = PHRASE(
+                           "Follow it with \"pgregent restore %s\", or run \"pgregent restore %s --cancel\".",
+                           cluster, cluster));
     case SCHEDULED_SWITCHOVER:
         return schedule_is_pending(&record->schedule) &&
                because(.code = "switchover_scheduled",

@@ -20,6 +20,11 @@ enum intent {
     INTENT_ROTATE_PASSWORDS,
     INTENT_AWAIT_RETURN, /* Count the time towards switchover.return_after. */
     INTENT_RETURN,
+    INTENT_SWITCHOVER,
+    INTENT_SET_UP_BACKUPS,
+    INTENT_BACKUP, /* Or a test restore. */
+    INTENT_RESTORE_BESIDE,
+    INTENT_RESTORE,
     INTENT_NR
 };
 

@@ -84,6 +84,8 @@ struct api_source {
     /* Only at the leader. The answer is JSON. */
     void (*declare)(void *data, const struct core *core, const struct settings_proposal *proposal,
                     api_reply_cb done, void *ctx);
+    /* The same for backups and restores (reconcilers/backups/reconciler.h). May be NULL. */
+    void (*order_backups)(void *data, const struct core *core, json_t *order, api_reply_cb done, void *ctx);
     void (*check)(void *data, const struct spec *spec, executor_check_cb done, void *ctx);
     /* TRANSFER: an empty name leaves the choice to the Raft group. */
     void (*member_change)(void *data, enum api_member_change change, const struct raftlog_member *member,

@@ -235,6 +235,9 @@ void view_events(struct exchange *exchange);
 void view_settings(struct exchange *exchange);
 void change_settings(struct exchange *exchange);
 
+void view_backups(struct exchange *exchange);
+void change_backups(struct exchange *exchange);
+
 void change_request(struct exchange *exchange);
 void change_restart(struct exchange *exchange);
 void change_cancel_switchover(struct exchange *exchange);

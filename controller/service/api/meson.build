@@ -5,7 +5,7 @@ openapi_files = custom_target('openapi_files', input: 'openapi.yaml', output: 'o
   command: [find_program('../../../tools/embed.py'), '@OUTPUT@', 'openapi_files', '@INPUT@'])
 
 api = static_library('api', 'admissions.c', 'renewal.c',
-  'api.c', 'arguments.c', 'balancer.c', 'change.c', 'controllers.c', 'counters.c',
+  'api.c', 'arguments.c', 'backups.c', 'balancer.c', 'change.c', 'controllers.c', 'counters.c',
   'discarded.c', 'dispatch.c', 'drift.c', 'exchange.c', 'exposition.c', 'feed.c', 'history.c', 'maintenance.c',
   'metrics.c', 'openapi.c', 'passwords.c', 'poolers.c', 'reports.c', 'revocations.c', 'routes.c', 'server.c',
   'settings.c', 'show.c', 'sites.c', 'stream.c', 'subscriber.c', 'view.c', openapi_files,

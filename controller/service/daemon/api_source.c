@@ -159,14 +159,26 @@ static void request(void *data, const struct request *asked, api_reply_cb done, 
     requests_ask(parts->requests, asked, done, ctx);
 }
 
+static const struct problem stopping = {.code = "controller_stopping",
+                                        .message = "this controller is shutting down",
+                                        .hint = "Run the command again."};
+
+static void order_backups(void *data, const struct core *core, json_t *order, api_reply_cb done, void *ctx)
+{
+    const struct api_parts *parts = data;
+    if (parts->membership->is_stopping) {
+        done(ctx, ERR_REFUSED, stopping);
+    } else {
+        reconcilers_order_backups(parts->reconcilers, core, order, done, ctx);
+    }
+}
+
 static void declare(void *data, const struct core *core, const struct settings_proposal *proposal,
                     api_reply_cb done, void *ctx)
 {
     const struct api_parts *parts = data;
     if (parts->membership->is_stopping) {
-        done(ctx, ERR_REFUSED,
-             PROBLEM(.code = "controller_stopping", .message = "this controller is shutting down",
-                     .hint = "Run the command again."));
+        done(ctx, ERR_REFUSED, stopping);
     } else {
         reconcilers_declare(parts->reconcilers, core, proposal, done, ctx);
     }
@@ -339,6 +351,7 @@ struct api_source api_source_of(struct api_parts *parts)
                                .save_memo = save_memo,
                                .recheck = recheck,
                                .drift = find_drift,
+                               .order_backups = order_backups,
                                .request = request,
                                .declare = declare,
                                .check = check,
@@ -394,6 +407,12 @@ static const json_t *get_agent_settings(void *data, const struct core *core, uin
 {
     const struct api_parts *parts = data;
     return reconcilers_agent_settings(parts->reconcilers, core, node, ret_asked_ms);
+}
+
+static const json_t *get_agent_backup(void *data, const struct core *core, uint32_t node)
+{
+    const struct api_parts *parts = data;
+    return reconcilers_agent_backup(parts->reconcilers, core, node);
 }
 
 static bool is_other_recovering(void *data, const struct core *core)
@@ -463,6 +482,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .set_fitness = set_fitness,
                                     .find_problem = find_problem,
                                     .agent_settings = get_agent_settings,
+                                    .agent_backup = get_agent_backup,
                                     .list_controllers = list_members,
                                     .placement = get_placement,
                                     .tell_controllers = tell_controllers,

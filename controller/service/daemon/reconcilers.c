@@ -8,6 +8,7 @@
 #include "cluster/skip_list.h"
 #include "controller/reconcilers/agents/reconciler.h"
 #include "controller/reconcilers/archive/reconciler.h"
+#include "controller/reconcilers/backups/reconciler.h"
 #include "controller/reconcilers/drift/reconciler.h"
 #include "controller/reconcilers/fitness/reconciler.h"
 #include "controller/reconcilers/passwords/reconciler.h"
@@ -20,10 +21,10 @@
 #include "controller/reconcilers/slots/reconciler.h"
 #include "controller/service/daemon/heap.h"
 
-static const struct reconciler *const all[] = {&slots_reconciler,     &archive_reconciler,  &reads_reconciler,
-                                               &restart_reconciler,   &agents_reconciler,   &path_reconciler,
-                                               &fitness_reconciler,   &settings_reconciler, &drift_reconciler,
-                                               &passwords_reconciler, &return_reconciler};
+static const struct reconciler *const all[] = {
+    &slots_reconciler,  &archive_reconciler,   &reads_reconciler,   &restart_reconciler,
+    &agents_reconciler, &path_reconciler,      &fitness_reconciler, &settings_reconciler,
+    &drift_reconciler,  &passwords_reconciler, &return_reconciler,  &backups_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
@@ -231,6 +232,18 @@ const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const 
                                          uint32_t node, uint64_t *ret_asked_ms)
 {
     return agents_find_settings(find_self(reconcilers, core, &agents_reconciler), node, ret_asked_ms);
+}
+
+const json_t *reconcilers_agent_backup(struct reconcilers *reconcilers, const struct core *core,
+                                       uint32_t node)
+{
+    return agents_find_backup(find_self(reconcilers, core, &agents_reconciler), node);
+}
+
+void reconcilers_order_backups(struct reconcilers *reconcilers, const struct core *core, json_t *order,
+                               reconciler_reply_cb done, void *ctx)
+{
+    backups_take_order(find_self(reconcilers, core, &backups_reconciler), core, order, done, ctx);
 }
 
 void reconcilers_declare(struct reconcilers *reconcilers, const struct core *core,

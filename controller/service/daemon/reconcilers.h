@@ -33,7 +33,11 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
 /* As reconciler_host.agent_settings(). */
 const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core,
                                          uint32_t node, uint64_t *ret_asked_ms);
+const json_t *reconcilers_agent_backup(struct reconcilers *reconcilers, const struct core *core,
+                                       uint32_t node);
 
+void reconcilers_order_backups(struct reconcilers *reconcilers, const struct core *core, json_t *order,
+                               reconciler_reply_cb done, void *ctx);
 void reconcilers_declare(struct reconcilers *reconcilers, const struct core *core,
                          const struct settings_proposal *proposal, reconciler_reply_cb done, void *ctx);
 

@@ -1,0 +1,151 @@
+/* For the files of this directory.
+ *
+ * BACKUPS_MEMO:
+ *
+ *     serial       grows with each change; a task's id is the serial with which it was stored
+ *     repository   its id; source: a node that has it; shown: its location, stanza, retention and archive_command
+ *     set_up_ms, every_ms, at_ms, full_every_ms, prove_every_ms
+ *     catalog      what the repository held at the last look (agent/backup/survey.h)
+ *     wanted       {KIND: serial of the request}; "full" if the wanted backup has to be one
+ *     task         {id, kind, node, epoch, started_ms}, a backup's "full" and "primary", a proof's "to" and "target_ms"
+ *     attempts     of that kind that were interrupted in a row; remark: why a standby could not take the backup
+ *     last         {KIND: {id, time_ms, node, epoch, problem, remark}}
+ *     proven       {time_ms, target_ms, backup, node}
+ *     restored     the id of the last restore that it has asked a backup for
+ *
+ * RESTORE_MEMO:
+ *
+ *     serial, id   the second is that of the copy's task; first_id: that of its first copy, which the API shows
+ *     state        copying ─► ready ─► stopping ─► installing ─► promoting ─► finished; or failed; or undoing
+ *     is_under_way, is_replacing   follow from that, for runner/conflicts.c
+ *     operator, time_ms, node, beside, confirmed, repository, source, shown
+ *     plan         of the agent (agent/backup/plan.h); copy: the result of its task; problem: why it failed
+ *     epoch        the record's, when the copy began and then when the cluster was stopped
+ *     marked_ms    up to when the archive was complete at the start */
+#ifndef BACKUPS_INTERNAL_H
+#define BACKUPS_INTERNAL_H
+
+#include "base/json_stream.h"
+#include "base/problem_json.h"
+#include "cluster/repository.h"
+#include "controller/reconcilers/runner/call.h"
+#include "controller/reconcilers/runner/conflicts.h"
+#include "controller/reconcilers/runner/runner.h"
+
+enum {
+    CALL_MS = 40000,
+    MARK_MS = 15000,
+    HEARD_WITHIN_MS = 1500, /* The next status of an agent shows what it was asked to do. */
+    MINUTE_MS = 60000,
+    HOUR_MS = 60 * MINUTE_MS,
+    DAY_MS = 24 * HOUR_MS,
+};
+
+struct backups {
+    const struct reconciler_host *host;
+    struct runner schedule, restore, upkeep, order;
+    bool is_asking;           /* The restore itself is making a request. */
+    uint64_t silent_since_ms; /* The agent of the scheduled task; 0: it answers. */
+
+    /* upkeep.c */
+    uint32_t upkept; /* The node of its job. */
+    struct {
+        uint64_t due_ms;
+        struct kept_problem problem; /* Why it does not use the repository. */
+    } nodes[NODES_MAX];
+
+    /* The order that is being taken. */
+    json_t *words;
+    json_t *found; /* An agent's answer to it. */
+    nodeset left;  /* The agents that it has yet to ask. */
+    uint32_t asked, chosen;
+};
+
+static inline const json_t *backups_memo(const struct backups *backups, const struct core *core,
+                                         const char *name)
+{
+    return backups->host->memo(backups->host->data, core->cluster, name);
+}
+
+static inline bool json_flag_at(const json_t *object, const char *key)
+{
+    return json_is_true(json_object_get(object, key));
+}
+
+static inline int64_t json_time_at(const json_t *object, const char *key)
+{
+    return (int64_t)json_count_at(object, key);
+}
+
+static inline void json_put_number(json_t *object, const char *key, uint64_t number)
+{
+    (void)json_object_set_new(object, key, json_integer((json_int_t)number));
+}
+
+/* --- nodes.c */
+
+const char *backups_node_name(const struct core *core, uint32_t node);
+/* The member "backup" of the agent's status. NULL: the agent does not answer, or is too old. */
+const json_t *backups_ask_agent(const struct backups *backups, const struct core *core, uint32_t node);
+nodeset backups_find_agents(const struct backups *backups, const struct core *core);
+/* The task @id in @slot there, or NULL. */
+const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
+                                const char *slot, uint64_t id);
+bool backups_primary_is_up(const struct core *core);
+/* Among @nodes: a standby that streams, and rather one that no commit waits for. NO_NODE: there is none. */
+uint32_t backups_choose_standby(const struct core *core, nodeset nodes);
+
+/* Starts a job that gives @action to an agent, about the repository of @holder, which has "repository" and "source". Takes
+ * over @arguments, which may be NULL. */
+void backups_call(struct backups *backups, struct runner *runner, uint32_t node, const json_t *holder,
+                  const char *action, json_t *arguments, uint64_t timeout_ms);
+/* Its failure, with the node's name in the message. It borrows from @ret_kept. */
+struct problem backups_blame(struct problem problem, const char *node, struct kept_problem *ret_kept);
+/* A copy of @memo, or a new one, with the next serial. */
+json_t *backups_revise(const json_t *memo, const struct core *core);
+
+/* --- due.c, which is pure */
+
+/* The kind of task to begin at @now_ms, or NULL. @epoch is the committed one; 0 while that is too new to judge. */
+const char *due_find(const json_t *memo, int64_t now_ms, uint32_t epoch);
+bool due_is_full(const json_t *memo, int64_t now_ms);
+/* The newest backup that reaches the end of the archive; with @is_full only a full one. NULL: there is none. */
+const json_t *due_newest_backup(const json_t *memo, bool is_full);
+
+/* --- The runners */
+
+extern const struct operation tasks_operation, restore_operation, upkeep_operation;
+
+/* Asks for a task of @kind in @memo, which is about to be stored. */
+void schedule_want(json_t *memo, const char *kind);
+/* A new BACKUPS_MEMO, for the repository of @holder. It keeps the schedule of @memo, which may be NULL. */
+json_t *schedule_adopt(const json_t *memo, const json_t *holder, const struct core *core);
+
+/* Stores @memo, which it takes over, with that @state. */
+void restore_save(struct job *job, json_t *memo, const char *state);
+
+/* --- The orders. Each is the step() of the runner `order`. */
+
+void order_setup(struct backups *backups, const struct core *core);
+void order_run(struct backups *backups, const struct core *core);
+void order_off(struct backups *backups, const struct core *core);
+void order_restore(struct backups *backups, const struct core *core);
+void order_confirm(struct backups *backups, const struct core *core);
+void order_cancel(struct backups *backups, const struct core *core);
+void order_release(struct backups *backups, const struct core *core);
+
+/* For them. Each returns false after refusing. */
+bool order_admits(struct backups *backups, const struct core *core, enum intent intent);
+bool order_has_succeeded(struct backups *backups, const struct core *core);
+/* Takes the next of backups->left into backups->asked. False: there is none. */
+bool order_next_node(struct backups *backups);
+
+/* --- status.c */
+
+/* The repository and the schedule of BACKUPS_MEMO, as the API has them. */
+json_t *backups_show_policy(const json_t *memo);
+/* [{"node", "path"}]: the data from before restores. */
+json_t *backups_show_kept(const struct backups *backups, const struct core *core);
+void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report);
+
+#endif

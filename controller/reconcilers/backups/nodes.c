@@ -1,0 +1,124 @@
+/* The nodes and their agents, as the operations of this directory see them. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "controller/reconcilers/backups/internal.h"
+
+const char *backups_node_name(const struct core *core, uint32_t node)
+{
+    return core->record.nodes[node].spec.name;
+}
+
+const json_t *backups_ask_agent(const struct backups *backups, const struct core *core, uint32_t node)
+{
+    const struct reconciler_host *host = backups->host;
+    if (node >= NODES_MAX || *backups_node_name(core, node) == '\0' || core->record.nodes[node].leaving) {
+        return NULL;
+    }
+    const json_t *said = host->agent_backup(host->data, core, node);
+    return json_is_object(said) ? said : NULL;
+}
+
+nodeset backups_find_agents(const struct backups *backups, const struct core *core)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        nodes |= backups_ask_agent(backups, core, i) != NULL ? NODE_BIT(i) : 0;
+    }
+    return nodes;
+}
+
+const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
+                                const char *slot, uint64_t id)
+{
+    const json_t *task =
+        json_object_get(json_object_get(backups_ask_agent(backups, core, node), "tasks"), slot);
+    return json_count_at(task, "id") == id ? task : NULL;
+}
+
+bool backups_primary_is_up(const struct core *core)
+{
+    struct node_status status;
+    if (!core->record.adopted || record_is_unsettled(&core->record)) {
+        return false;
+    }
+    core_node_status(core, core->record.primary, &status);
+    return status.verdict == VERDICT_UP;
+}
+
+uint32_t backups_choose_standby(const struct core *core, nodeset nodes)
+{
+    const char *site = core->record.nodes[core->record.primary].spec.site;
+    uint32_t chosen = NO_NODE;
+    unsigned best = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct node *node = &core->record.nodes[i];
+        struct node_status status;
+        core_node_status(core, i, &status);
+        const bool is_fit = (nodes & NODE_BIT(i)) != 0 && i != core->record.primary && status.streaming &&
+                            status.verdict == VERDICT_UP && status.latest != NULL &&
+                            status.latest->observation.apply_delay_ms == 0 && node->duty == DUTY_NONE &&
+                            !node->drained && !node->fenced;
+        const unsigned rank =
+            1U + 4U * !status.late + 2U * (strcmp(node->spec.site, site) == 0) + !status.synchronous;
+        if (is_fit && rank > best) {
+            chosen = i;
+            best = rank;
+        }
+    }
+    return chosen;
+}
+
+/* Any other node that uses it, or else the one on which root has defined it. */
+static json_t *find_source(const struct backups *backups, const struct core *core, uint32_t node,
+                           const json_t *holder)
+{
+    uint32_t source = record_find(&core->record, json_text_at(holder, "source"));
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const bool uses = json_text_is(backups_ask_agent(backups, core, i), "repository",
+                                       json_text_at(holder, "repository"));
+        source = uses && i != node ? i : source;
+    }
+    if (source == NO_NODE) {
+        return NULL;
+    }
+    const struct node_spec *spec = &core->record.nodes[source].spec;
+    return json_pack("{s:s, s:s, s:i}", "name", spec->name, "host", spec->host, "agent_port",
+                     (int)spec->agent_port);
+}
+
+void backups_call(struct backups *backups, struct runner *runner, uint32_t node, const json_t *holder,
+                  const char *action, json_t *arguments, uint64_t timeout_ms)
+{
+    const struct core *core = runner->job.core;
+    const struct record *record = &core->record;
+    arguments = arguments != NULL ? arguments : json_object();
+    (void)json_object_update_new(
+        arguments,
+        json_pack(
+            "{s:s, s:s, s:o*, s:o, s:I}", "action", action, "repository", json_text_at(holder, "repository"),
+            "source", find_source(backups, core, node, holder), "cluster_identifier",
+            json_sprintf("%" PRIu64, record->system_identifier), "cluster_timeline",
+            (json_int_t)(record->n_timelines > 0 ? record->timelines[record->n_timelines - 1].number : 0)));
+    job_prepare_call(&runner->job, strcmp(action, AGENT_RESTORE) == 0 ? AGENT_RESTORE : AGENT_BACKUP,
+                     arguments);
+    job_run(&runner->job, run_agent_call, node, timeout_ms, false);
+}
+
+struct problem backups_blame(struct problem problem, const char *node, struct kept_problem *ret_kept)
+{
+    problem.subject = node;
+    const char *prefix = PHRASE("%s: ", node); /* An agent's own message has it. */
+    problem.message = PHRASE("%s%s", starts_with(problem.message, prefix) ? "" : prefix, problem.message);
+    problem_keep(ret_kept, problem);
+    return problem_borrow(ret_kept);
+}
+
+/* An agent refuses a task with a lower id than it has seen, also after the memo was removed. */
+json_t *backups_revise(const json_t *memo, const struct core *core)
+{
+    json_t *next = memo != NULL ? json_deep_copy(memo) : json_object();
+    const uint64_t serial = json_count_at(memo, "serial") + 1, now = (uint64_t)core->wall_ms;
+    json_put_number(next, "serial", serial > now ? serial : now);
+    return next;
+}

@@ -1,0 +1,359 @@
+/* Takes the cluster back to a point in time (R17).
+ *
+ *   copying     One node restores a backup beside its own data. The cluster serves as before.
+ *   ready       The operator looks at the copy. With `--beside` it ends here.
+ *   stopping    The cluster is paused, and the primary shuts down and archives its last WAL.
+ *   installing  The node replaces its data by the copy. Then one entry makes it the only sound node.
+ *   promoting   The core makes it the primary, redirects the clients, and has the other nodes cloned.
+ *
+ * Until that entry, `undoing` leads back to the old cluster. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/failpoint.h"
+#include "base/log.h"
+#include "base/passfile.h"
+#include "base/scram.h"
+#include "cluster/passwords.h"
+#include "controller/reconcilers/backups/internal.h"
+#include "controller/reconcilers/restart/steps.h"
+
+#define PAUSE_REASON "a restore is replacing the data"
+
+enum { STOP_MS = 3 * MINUTE_MS, INSTALL_MS = 30 * MINUTE_MS, RETRY_MS = 2000, ATTEMPTS_MAX = 5 };
+
+/* One step. */
+struct round {
+    struct backups *backups;
+    struct runner *runner;
+    const struct core *core;
+    const json_t *memo;
+    uint32_t node;
+    const char *name;
+};
+
+void restore_save(struct job *job, json_t *memo, const char *state)
+{
+    const bool is_over = strcmp(state, "finished") == 0 || strcmp(state, "failed") == 0;
+    const bool is_preparing = strcmp(state, "copying") == 0 || strcmp(state, "ready") == 0;
+    if (!json_text_is(memo, "state", state)) {
+        log_info("restore.step", "cluster=%s node=%s state=%s msg=\"the restore to %s is %s\"",
+                 job->core->cluster, json_text_at(memo, "node"), state,
+                 json_text_at(json_object_get(memo, "plan"), "to"), state);
+    }
+    (void)json_object_update_new(memo, json_pack("{s:s, s:b, s:b}", "state", state, "is_under_way",
+                                                 !is_over && !json_flag_at(memo, "beside"), "is_replacing",
+                                                 !is_over && !is_preparing));
+    job_save(job, RESTORE_MEMO, memo);
+}
+
+/* @changes may be NULL. */
+static void enter(struct round *round, const char *state, json_t *changes)
+{
+    json_t *next = backups_revise(round->memo, round->core);
+    if (changes != NULL) {
+        (void)json_object_update_new(next, changes);
+    }
+    restore_save(&round->runner->job, next, state);
+}
+
+static void give_up(struct round *round, const char *state, struct problem problem)
+{
+    struct kept_problem kept;
+    enter(round, state,
+          json_pack("{s:o}", "problem", problem_encode(backups_blame(problem, round->name, &kept))));
+}
+
+/* Returns true if the last job has failed. It is then tried again after a pause. */
+static bool retries(struct round *round)
+{
+    struct runner *runner = round->runner;
+    if (!runner->has_result || runner->job.code == ERR_OK) {
+        return false;
+    }
+    runner->failures++;
+    runner_say(runner, "%s: %s", round->name, EXPLAIN(&runner->job));
+    runner_retry_after(runner, RETRY_MS);
+    return true;
+}
+
+static void ask_core(struct round *round, enum request_kind kind, const char *text)
+{
+    const struct record *record = &round->core->record;
+    struct request *request =
+        job_new_request(&round->runner->job, kind, json_text_at(round->memo, "operator"));
+    (void)text_format(request->text, sizeof request->text, "%s", text);
+    if (kind == REQUEST_FAILOVER || kind == REQUEST_RECLONE) {
+        (void)text_format(request->node, sizeof request->node, "%s", round->name);
+    }
+    if (kind == REQUEST_FAILOVER) {
+        request->flag = true;
+        request->committed_epoch = record->committed_epoch;
+        request->restored_identifier =
+            strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"), NULL, 10);
+    }
+    round->backups->is_asking = true;
+    job_request(&round->runner->job, request);
+    round->backups->is_asking = false;
+}
+
+static bool owns_pause(const struct record *record)
+{
+    return record->paused && strcmp(record->pause_reason, PAUSE_REASON) == 0;
+}
+
+/* --- The copy */
+
+/* An agent gets only the verifier of the controllers' role. NULL: the cluster was set up by hand. */
+static json_t *find_verifier(const struct round *round)
+{
+    const struct settings *settings = &round->core->record.settings;
+    struct passfile passfile;
+    char verifier[SCRAM_TEXT_SIZE];
+    return strcmp(settings->replication_user, INIT_REPLICATION_ROLE) == 0 &&
+                   passfile_load(round->backups->host->config->postgres_passfile, INIT_CONTROLLER_ROLE,
+                                 &passfile, NULL) == ERR_OK
+               ? json_string(scram_format(passfile.password, passfile.password, verifier))
+               : NULL;
+}
+
+static void start_copy(struct round *round)
+{
+    const json_t *plan = json_object_get(round->memo, "plan");
+    backups_call(
+        round->backups, round->runner, round->node, round->memo, "start",
+        json_pack("{s:s, s:I, s:b, s:s, s:s, s:I, s:I, s:o*}", "kind", "copy", "id",
+                  (json_int_t)json_count_at(round->memo, "id"), "beside", json_flag_at(round->memo, "beside"),
+                  "to", json_text_at(plan, "to"), "backup", json_text_at(plan, "backup"), "timeline",
+                  (json_int_t)json_count_at(plan, "timeline"), "marked_ms",
+                  (json_int_t)json_count_at(round->memo, "marked_ms"), "verifier", find_verifier(round)),
+        CALL_MS);
+}
+
+/* Returns true if the copy is complete and its server runs. */
+static bool attend_copy(struct round *round)
+{
+    struct runner *runner = round->runner;
+    const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
+                                           json_count_at(round->memo, "id"));
+    if (runner->has_result && runner->job.code == ERR_REFUSED) {
+        give_up(round, "failed", problem_borrow(&runner->job.problem));
+    } else if (runner->has_result) {
+        runner_say(runner, "%s", runner->job.code == ERR_OK ? "" : EXPLAIN(&runner->job));
+        runner->failures += runner->job.code == ERR_OK;
+        runner_retry_after(runner, HEARD_WITHIN_MS);
+    } else if (backups_ask_agent(round->backups, round->core, round->node) == NULL) {
+        runner_say(runner, "the agent of %s does not answer", round->name);
+    } else if (json_text_is(task, "state", "failed")) {
+        give_up(round, "failed", problem_decode(json_object_get(task, "problem")));
+    } else if (task != NULL && !json_text_is(task, "state", "interrupted")) {
+        runner_say(runner, "%s", "");
+        runner->failures = json_text_is(task, "state", "done") ? 0 : runner->failures;
+        return json_text_is(task, "state", "done");
+    } else if (runner->failures >= ATTEMPTS_MAX) {
+        give_up(round, "failed",
+                PROBLEM(.code = "restore_failed", .message = "the copy was interrupted several times",
+                        .hint = "See the log of pgregent-agent there."));
+    } else {
+        start_copy(round);
+    }
+    return false;
+}
+
+static void step_copying(struct round *round)
+{
+    if (attend_copy(round)) {
+        const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
+                                               json_count_at(round->memo, "id"));
+        enter(round, "ready", json_pack("{s:o}", "copy", json_deep_copy(json_object_get(task, "result"))));
+    }
+}
+
+static void step_ready(struct round *round)
+{
+    struct kept_problem why;
+    if (!attend_copy(round) || !json_flag_at(round->memo, "confirmed")) {
+        return;
+    }
+    if (conflicts_find(round->backups->host, round->core, INTENT_RESTORE, &why)) {
+        runner_say(round->runner, "%s", why.message);
+    } else {
+        enter(round, "stopping", NULL);
+    }
+}
+
+/* --- Replacing the cluster's data */
+
+/* A promotion since the copy began may have given the archive another timeline of the copy's number. */
+static bool is_copy_outdated(const struct round *round)
+{
+    const struct record *record = &round->core->record;
+    const uint64_t identifier =
+        strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"), NULL, 10);
+    const uint32_t newest = record->n_timelines == 0 ? 0 : record->timelines[record->n_timelines - 1].number;
+    return identifier == record->system_identifier &&
+           json_count_at(json_object_get(round->memo, "copy"), "timeline") <=
+               newest + (record->recovery.step == STEP_PROMOTING) &&
+           record->epoch != json_count_at(round->memo, "epoch");
+}
+
+static void step_stopping(struct round *round)
+{
+    enum { STOP, FORGET_ARCHIVE, DONE };
+    const struct record *record = &round->core->record;
+    struct runner *runner = round->runner;
+    struct node_status primary;
+    core_node_status(round->core, record->primary, &primary);
+    if (runner->stage == STOP && retries(round)) {
+        return;
+    }
+    if (is_copy_outdated(round) && owns_pause(record)) {
+        ask_core(round, REQUEST_RESUME, "");
+    } else if (is_copy_outdated(round)) {
+        enter(round, "copying",
+              json_pack("{s:I, s:I}", "id", (json_int_t)json_count_at(round->memo, "serial") + 1, "epoch",
+                        (json_int_t)record->epoch));
+    } else if (!record->paused || record->pause_for_ms != 0) {
+        ask_core(round, REQUEST_PAUSE, PAUSE_REASON);
+    } else if (runner->stage == STOP) { /* If it cannot be stopped, the core fences it. */
+        runner->stage++;
+        if (primary.verdict == VERDICT_UP) {
+            runner_say(runner, "stopping the primary %s", backups_node_name(round->core, record->primary));
+            job_run(&runner->job, run_stop_node, record->primary, STOP_MS, true);
+        }
+    } else if (runner->stage == FORGET_ARCHIVE) { /* Its progress is that of the abandoned WAL. */
+        runner->stage++;
+        (void)FAILPOINT("restore.stopped");
+        job_save(&runner->job, ARCHIVE_MEMO, json_null());
+    } else {
+        enter(round, "installing", json_pack("{s:I}", "epoch", (json_int_t)record->epoch));
+    }
+}
+
+static void step_installing(struct round *round)
+{
+    enum { INSTALL, INSTALLED, RECORD };
+    struct runner *runner = round->runner;
+    const struct record *record = &round->core->record;
+    const bool has_succeeded = runner->has_result && runner->job.code == ERR_OK;
+    if (record->epoch !=
+        json_count_at(round->memo, "epoch")) { /* Nothing else begins an epoch during the pause. */
+        (void)FAILPOINT("restore.recorded");
+        enter(round, "promoting", NULL);
+    } else if (runner->stage == INSTALLED && !has_succeeded) {
+        runner->stage = INSTALL;
+        if (strcmp(runner->job.problem.code, "restore_failed") == 0) {
+            give_up(round, "undoing", problem_borrow(&runner->job.problem));
+        } else {
+            (void)retries(round);
+        }
+    } else if (runner->stage == INSTALL) {
+        runner->stage = INSTALLED;
+        runner_say(runner, "%s",
+                   runner->failures == 0 ? PHRASE("replacing the data of %s", round->name)
+                                         : PHRASE("%s", runner->waits_for));
+        backups_call(round->backups, runner, round->node, round->memo, AGENT_RESTORE,
+                     json_pack("{s:I}", "id", (json_int_t)json_count_at(round->memo, "id")), INSTALL_MS);
+    } else if (!retries(round)) {
+        runner->stage = RECORD;
+        (void)FAILPOINT("restore.installed");
+        ask_core(round, REQUEST_FAILOVER,
+                 PHRASE("a restore to %s", json_text_at(json_object_get(round->memo, "plan"), "to")));
+    }
+}
+
+static void step_promoting(struct round *round)
+{
+    const struct core *core = round->core;
+    const struct record *record = &core->record;
+    const json_t *policy = backups_memo(round->backups, core, BACKUPS_MEMO);
+    if (json_count_at(policy, "restored") != json_count_at(round->memo, "id")) {
+        json_t *next = schedule_adopt(policy, round->memo, core);
+        json_put_number(next, "restored", json_count_at(round->memo, "id"));
+        (void)json_object_del(next, "task");
+        schedule_want(next, "backup");
+        schedule_want(next, "full");
+        job_save(&round->runner->job, BACKUPS_MEMO, next);
+    } else if (record_is_recovering(record) &&
+               (record_is_unsettled(record) || core->now_ms - core->step_since_ms < MINUTE_MS)) {
+        runner_say(round->runner, "%s", core_reason(core).message);
+    } else {
+        bool is_restored = record->recovery.restores;
+        for (unsigned i = 0; i < record->n_history; i++) {
+            is_restored |=
+                record->history[i].restores && record->history[i].epoch > json_count_at(round->memo, "epoch");
+        }
+        if (is_restored) {
+            enter(round, "finished", NULL);
+        } else {
+            give_up(round, "failed",
+                    PROBLEM(.code = "restore_failed",
+                            .message = "an operator has made another node the primary"));
+        }
+    }
+}
+
+/* The node may hold the restored data by now, so it is re-cloned. */
+static void step_undoing(struct round *round)
+{
+    enum { QUARANTINE, START, RESUME };
+    const struct record *record = &round->core->record;
+    struct runner *runner = round->runner;
+    if (record->epoch != json_count_at(round->memo, "epoch") && record->recovery.restores) {
+        enter(round, "promoting", NULL); /* The entry was on its way. */
+    } else if (runner->stage == QUARANTINE && round->node != NO_NODE && round->node != record->primary &&
+               record->nodes[round->node].duty != DUTY_RECLONE && !record_is_unsettled(record)) {
+        if (!retries(round)) {
+            ask_core(round, REQUEST_RECLONE, "a restore was given up there");
+        }
+    } else if (runner->stage < RESUME) {
+        runner->stage = RESUME;
+        runner_say(runner, "starting the primary %s", backups_node_name(round->core, record->primary));
+        job_run(&runner->job, run_start_node, record->primary, STOP_MS, false);
+    } else if (owns_pause(record)) {
+        ask_core(round, REQUEST_RESUME, "");
+    } else if (json_object_get(round->memo, "problem") != NULL) {
+        enter(round, "failed", NULL);
+    } else {
+        job_save(&runner->job, RESTORE_MEMO, json_null());
+    }
+}
+
+static uint64_t find_mark(const void *self, const struct core *core)
+{
+    const json_t *memo = backups_memo(self, core, RESTORE_MEMO);
+    return json_text_is(memo, "state", "finished") || json_text_is(memo, "state", "failed")
+               ? 0
+               : json_count_at(memo, "serial");
+}
+
+static void step(void *self, const struct core *core)
+{
+    static const struct {
+        const char *state;
+        void (*step)(struct round *round);
+    } steps[] = {{"copying", step_copying},       {"ready", step_ready},         {"stopping", step_stopping},
+                 {"installing", step_installing}, {"promoting", step_promoting}, {"undoing", step_undoing}};
+    struct backups *backups = self;
+    struct round round = {.backups = backups,
+                          .runner = &backups->restore,
+                          .core = core,
+                          .memo = backups_memo(backups, core, RESTORE_MEMO)};
+    round.name = json_text_at(round.memo, "node");
+    round.node = record_find(&core->record, round.name);
+    if (round.node == NO_NODE && !json_text_is(round.memo, "state", "undoing") &&
+        !json_text_is(round.memo, "state", "promoting")) {
+        give_up(&round, json_flag_at(round.memo, "is_replacing") ? "undoing" : "failed",
+                PROBLEM(.code = "restore_failed", .message = "the node was removed from the cluster"));
+        return;
+    }
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
+        if (json_text_is(round.memo, "state", steps[i].state)) {
+            (void)FAILPOINT(PHRASE("restore.%s", steps[i].state));
+            steps[i].step(&round);
+            return;
+        }
+    }
+}
+
+const struct operation restore_operation = {.mark = find_mark, .step = step};

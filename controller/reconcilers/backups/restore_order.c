@@ -1,0 +1,309 @@
+/* The orders of `pgregent restore`. All that can be known beforehand is checked before anything is stored, so that a wrong
+ * target does not cost the copy of an earlier one. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/names.h"
+#include "controller/diagnosis/problem_list.h"
+#include "controller/reconcilers/backups/internal.h"
+
+enum { CHECK, MARKED, PLANNED, MEASURED, STORED };
+enum { ALIVE_WITHIN_MS = 5 * MINUTE_MS };
+
+static const struct problem no_restore = {.code = "nothing_to_do", .message = "no restore is in progress"};
+
+/* The node that is being given the restored data may be lost, or fail to start. */
+static bool is_stuck(const struct backups *backups, const struct core *core, const json_t *memo)
+{
+    return json_text_is(memo, "state", "installing") && backups->restore.failures > 0 &&
+           runner_is_current(&backups->restore, core);
+}
+
+static bool refuse_late(struct backups *backups, const struct core *core)
+{
+    return runner_refuse(
+        &backups->order,
+        PROBLEM(.code = "restore_running", .message = "a restore has begun to replace the cluster's data",
+                .hint =
+                    PHRASE("Follow it with \"pgregent restore %s\". Afterwards you can restore to another "
+                           "time, also a later one.",
+                           core->cluster)));
+}
+
+/* --- restore */
+
+static bool may_lead(const struct core *core, uint32_t node)
+{
+    const struct node *it = &core->record.nodes[node];
+    return it->spec.promote != PROMOTE_NEVER && !it->drained && !it->fenced;
+}
+
+/* Rather a standby: the copy costs disk and processors, and a restore that is given up then leaves the primary whole. */
+static bool choose_node(struct backups *backups, const struct core *core)
+{
+    const char *name = json_text_at(backups->words, "node");
+    const uint32_t named = record_find(&core->record, name);
+    nodeset able = backups_find_agents(backups, core);
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        able &= json_flag_at(backups->words, "beside") || may_lead(core, i) ? able : ~NODE_BIT(i);
+    }
+    if (*name != '\0' && named == NO_NODE) {
+        return runner_refuse(&backups->order,
+                             PROBLEM(.code = "unknown_node", .subject = name,
+                                     .message = PHRASE("%s is not a node of this cluster", name)));
+    }
+    able &= named != NO_NODE ? NODE_BIT(named) : able;
+    if (able == 0) {
+        return runner_refuse(
+            &backups->order,
+            PROBLEM(.code = "no_candidate", .subject = name,
+                    .message =
+                        PHRASE("%s can take the restore", named != NO_NODE ? "only another node" : "no node"),
+                    .detail =
+                        "It needs an agent that answers and, without --beside, a node that may be promoted.",
+                    .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
+    }
+    const nodeset others = able & ~NODE_BIT(core->record.primary);
+    backups->chosen = backups_choose_standby(core, able);
+    backups->chosen =
+        backups->chosen != NO_NODE ? backups->chosen : (uint32_t)__builtin_ctz(others != 0 ? others : able);
+    return true;
+}
+
+static bool check_restore(struct backups *backups, const struct core *core)
+{
+    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO),
+                 *memo = backups_memo(backups, core, RESTORE_MEMO);
+    const bool is_beside = json_flag_at(backups->words, "beside");
+    if (json_object_get(backups->words, "target") == NULL) {
+        runner_reply(&backups->order, ERR_INVALID, PROBLEM(.message = "target is required"));
+        return false;
+    }
+    if (json_flag_at(memo, "is_replacing") &&
+        (is_beside || !(record_is_restoring(&core->record) || is_stuck(backups, core, memo)))) {
+        return refuse_late(backups, core);
+    }
+    if (json_object_get(backups->words, "repository") == NULL) {
+        if (policy == NULL) {
+            return runner_refuse(&backups->order, PROBLEM(.code = "backups_not_set_up",
+                                                          .message = "the cluster has no backup repository",
+                                                          .hint = "Name one with --repo and --repo-config."));
+        }
+        (void)json_object_set_new(backups->words, "repository",
+                                  json_string(json_text_at(policy, "repository")));
+        (void)json_object_set_new(backups->words, "source", json_string(json_text_at(policy, "source")));
+    }
+    return order_admits(backups, core, is_beside ? INTENT_RESTORE_BESIDE : INTENT_RESTORE) &&
+           choose_node(backups, core);
+}
+
+static bool is_foreign(const struct backups *backups, const struct core *core)
+{
+    return strtoull(json_text_at(backups->found, "system_identifier"), NULL, 10) !=
+           core->record.system_identifier;
+}
+
+/* The restored cluster goes on archiving there. Two clusters would give their timelines the same numbers. */
+static bool judge_plan(struct backups *backups, const struct core *core)
+{
+    const char *location = json_text_at(json_object_get(backups->found, "shown"), "location");
+    const int64_t until_ms = json_time_at(backups->found, "until_ms");
+    const int64_t initdb_ms = (int64_t)(core->record.system_identifier >> 32) * 1000;
+    if (json_flag_at(backups->words, "beside") || !is_foreign(backups, core)) {
+        return true;
+    }
+    if (until_ms > initdb_ms && core->wall_ms - until_ms < ALIVE_WITHIN_MS) {
+        return runner_refuse(
+            &backups->order,
+            PROBLEM(.code = "repository_foreign",
+                    .message = PHRASE("another cluster still archives to %s", location),
+                    .detail = PHRASE("Its last WAL arrived at %s.", UTC(until_ms)),
+                    .hint =
+                        "Shut that cluster down for good, and wait five minutes. To read its data, pass --beside."));
+    }
+    return json_flag_at(backups->words, "force") ||
+           runner_refuse(
+               &backups->order,
+               PROBLEM(.code = "repository_foreign",
+                       .message = PHRASE("%s has the backups of another cluster", location),
+                       .detail = PHRASE("Its system identifier is %s, and this cluster's is %" PRIu64 ".",
+                                        json_text_at(backups->found, "system_identifier"),
+                                        core->record.system_identifier),
+                       .hint =
+                           "If that cluster is gone for good and these hosts are to take its place, pass --force."));
+}
+
+static void ask_for_plan(struct backups *backups, const struct core *core)
+{
+    const json_t *words = backups->words;
+    backups->order.stage = PLANNED;
+    backups->asked = backups->chosen;
+    backups->left =
+        json_flag_at(words, "beside") ? 0 : backups_find_agents(backups, core) & ~NODE_BIT(backups->chosen);
+    backups_call(backups, &backups->order, backups->chosen, words, "plan",
+                 json_pack("{s:s, s:s, s:I, s:b, s:I}", "to", json_text_at(words, "target"), "backup",
+                           json_text_at(words, "backup"), "timeline",
+                           (json_int_t)json_count_at(words, "timeline"), "beside",
+                           json_flag_at(words, "beside"), "marked_ms",
+                           (json_int_t)json_count_at(words, "marked_ms")),
+                 CALL_MS);
+}
+
+static void store_restore(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->order;
+    const json_t *words = backups->words, *memo = backups_memo(backups, core, RESTORE_MEMO);
+    json_t *revised = backups_revise(memo, core), *plan = json_deep_copy(backups->found);
+    json_t *next = json_pack(
+        "{s:O, s:O, s:I, s:s, s:b, s:b, s:I, s:O, s:o}", "serial", json_object_get(revised, "serial"), "id",
+        json_object_get(revised, "serial"), "time_ms", (json_int_t)core->wall_ms, "node",
+        backups_node_name(core, backups->chosen), "beside", json_flag_at(words, "beside"), "confirmed",
+        json_flag_at(words, "confirmed") && !json_flag_at(words, "beside"), "epoch",
+        (json_int_t)core->record.epoch, "shown", json_object_get(plan, "shown"), "plan", plan);
+    (void)json_object_del(plan, "shown");
+    (void)json_object_set(next, "first_id", json_object_get(next, "id"));
+    json_decref(revised);
+    for (const char *const *key = ARGUMENTS("operator", "repository", "source", "marked_ms"); *key != NULL;
+         key++) {
+        (void)json_object_set(next, *key, json_object_get(words, *key));
+    }
+    runner->answer = json_pack(
+        "{s:O, s:s, s:s, s:s, s:I, s:I, s:s, s:b, s:b, s:b}", "id", json_object_get(next, "id"), "node",
+        json_text_at(next, "node"), "target", json_text_at(plan, "to"), "backup",
+        json_text_at(plan, "backup"), "timeline", (json_int_t)json_count_at(plan, "timeline"), "size_bytes",
+        (json_int_t)json_count_at(plan, "size_bytes"), "location",
+        json_text_at(json_object_get(next, "shown"), "location"), "is_foreign", is_foreign(backups, core),
+        "is_archive_behind", json_flag_at(words, "is_behind"), "dry_run", json_flag_at(words, "dry_run"));
+    if (json_flag_at(words, "dry_run")) {
+        json_decref(next);
+        runner_answer(runner);
+    } else if (json_flag_at(memo, "is_replacing") &&
+               json_count_at(memo, "serial") != json_count_at(words, "replaces")) {
+        json_decref(next);
+        (void)refuse_late(backups, core);
+    } else {
+        runner->stage = STORED;
+        restore_save(&runner->job, next, "copying");
+    }
+}
+
+void order_restore(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->order;
+    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO);
+    const bool is_own = json_text_is(policy, "repository", json_text_at(backups->words, "repository"));
+    switch (runner->stage) {
+    case CHECK:
+        json_put_number(backups->words, "replaces",
+                        json_count_at(backups_memo(backups, core, RESTORE_MEMO), "serial"));
+        if (!check_restore(backups, core)) {
+            return;
+        }
+        if (policy == NULL || !backups_primary_is_up(core) ||
+            backups_ask_agent(backups, core, core->record.primary) == NULL) {
+            ask_for_plan(backups, core);
+            return;
+        }
+        runner->stage = MARKED;
+        backups_call(backups, runner, core->record.primary, policy, "mark", NULL, MARK_MS);
+        return;
+    case MARKED:
+        json_put_number(backups->words, "marked_ms",
+                        is_own ? json_count_at(runner->job.result, "time_ms") : 0);
+        (void)json_object_set_new(backups->words, "is_behind",
+                                  json_boolean(is_own && runner->job.code != ERR_OK));
+        ask_for_plan(backups, core);
+        return;
+    case PLANNED:
+    case MEASURED:
+        backups->found = backups->found != NULL ? backups->found : json_incref(runner->job.result);
+        if (!order_has_succeeded(backups, core) || (runner->stage == PLANNED && !judge_plan(backups, core))) {
+            return;
+        }
+        runner->stage = MEASURED;
+        if (order_next_node(backups)) {
+            backups_call(
+                backups, runner, backups->asked, backups->words, "room",
+                json_pack("{s:I}", "size_bytes", (json_int_t)json_count_at(backups->found, "size_bytes")),
+                CALL_MS);
+        } else {
+            store_restore(backups, core);
+        }
+        return;
+    default: runner_answer(runner); return;
+    }
+}
+
+/* --- confirm, cancel and release */
+
+void order_confirm(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->order;
+    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    const char *id = json_text_at(backups->words, "id");
+    if (runner->stage == STORED) {
+        runner_answer(runner);
+    } else if (!json_flag_at(memo, "is_under_way")) {
+        (void)runner_refuse(runner, PROBLEM(.code = "nothing_to_do",
+                                            .message = "no restore of the cluster waits for confirmation",
+                                            .hint = "Run \"pgregent restore --to\" without --beside."));
+    } else if (*id != '\0' && strtoull(id, NULL, 10) != json_count_at(memo, "first_id")) {
+        (void)runner_refuse(runner, PROBLEM(.code = "state_changed",
+                                            .message = "another restore has taken the place of that one"));
+    } else {
+        runner->answer = json_object();
+        runner->stage = STORED;
+        if (json_flag_at(memo, "confirmed")) {
+            runner_answer(runner);
+            return;
+        }
+        json_t *next = backups_revise(memo, core);
+        (void)json_object_set_new(next, "confirmed", json_true());
+        restore_save(&runner->job, next, json_text_at(memo, "state"));
+    }
+}
+
+void order_cancel(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->order;
+    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    if (runner->stage == STORED) {
+        runner_answer(runner);
+    } else if (memo == NULL || json_text_is(memo, "state", "finished")) {
+        (void)runner_refuse(runner, no_restore);
+    } else if (json_flag_at(memo, "is_replacing") &&
+               (!is_stuck(backups, core, memo) ||
+                record_find(&core->record, json_text_at(memo, "node")) == core->record.primary)) {
+        (void)refuse_late(backups, core);
+    } else {
+        runner->stage = STORED;
+        runner->answer = json_object();
+        if (json_flag_at(memo, "is_replacing")) {
+            restore_save(&runner->job, backups_revise(memo, core), "undoing");
+        } else {
+            job_save(&runner->job, RESTORE_MEMO, json_null());
+        }
+    }
+}
+
+void order_release(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->order;
+    if (runner->stage == CHECK) {
+        if (json_flag_at(backups_memo(backups, core, RESTORE_MEMO), "is_replacing")) {
+            (void)refuse_late(backups, core);
+            return;
+        }
+        runner->stage = MEASURED;
+        runner->answer = json_pack("{s:o}", "released", backups_show_kept(backups, core));
+        backups->left = backups_find_agents(backups, core);
+    } else if (!order_has_succeeded(backups, core)) {
+        return;
+    }
+    if (order_next_node(backups)) {
+        backups_call(backups, runner, backups->asked, NULL, "release", NULL, CALL_MS);
+    } else {
+        runner_answer(runner);
+    }
+}

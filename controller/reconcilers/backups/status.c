@@ -1,0 +1,330 @@
+/* What status and the metrics say about backups and restores. */
+#include <string.h>
+
+#include "base/fields.h"
+#include "base/json_each.h"
+#include "base/names.h"
+#include "base/timestamp.h"
+#include "controller/reconcilers/backups/internal.h"
+
+enum { GRACE_MS = 10 * MINUTE_MS };
+
+static json_t *show_time(int64_t wall_ms)
+{
+    char text[CLOCK_TEXT_SIZE];
+    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
+}
+
+static json_t *show_member(const json_t *object, const char *key)
+{
+    const json_t *member = json_object_get(object, key);
+    return member != NULL ? json_deep_copy(member) : json_null();
+}
+
+/* @cause goes into the detail, and gives the hint. */
+static void warn_of(struct reconciler_report *report, const char *code, const char *message,
+                    const json_t *cause)
+{
+    const struct problem problem = problem_decode(cause);
+    problem_list_add(report->problems, REPORT_WARNING, NULL,
+                     PROBLEM(.code = code, .message = message,
+                             .detail = PHRASE("%s. %s", problem.message, problem.detail),
+                             .hint = problem.hint));
+}
+
+/* --- Backups */
+
+json_t *backups_show_policy(const json_t *memo)
+{
+    json_t *policy = json_deep_copy(json_object_get(memo, "shown"));
+    (void)json_object_update_new(
+        policy,
+        json_pack("{s:I, s:o, s:I, s:I}", "every_seconds", (json_int_t)json_count_at(memo, "every_ms") / 1000,
+                  "at", show_time(json_time_at(memo, "at_ms")), "full_every_seconds",
+                  (json_int_t)json_count_at(memo, "full_every_ms") / 1000, "prove_every_seconds",
+                  (json_int_t)json_count_at(memo, "prove_every_ms") / 1000));
+    return policy;
+}
+
+static json_t *show_last(const json_t *memo)
+{
+    json_t *all = json_object();
+    for (const char *const *kind = ARGUMENTS("survey", "backup", "proof"); *kind != NULL; kind++) {
+        const json_t *last = json_object_get(json_object_get(memo, "last"), *kind);
+        (void)json_object_set_new(
+            all, *kind,
+            last == NULL
+                ? json_null()
+                : json_pack("{s:o, s:o, s:o, s:o, s:o}", "id", show_member(last, "id"), "time",
+                            show_time(json_time_at(last, "time_ms")), "node", show_member(last, "node"),
+                            "problem", show_member(last, "problem"), "remark", show_member(last, "remark")));
+    }
+    return all;
+}
+
+static json_t *show_running(const struct backups *backups, const struct core *core, const json_t *task)
+{
+    const json_t *there =
+        backups_find_task(backups, core, record_find(&core->record, json_text_at(task, "node")), SLOT_WORK,
+                          json_count_at(task, "id"));
+    return task == NULL
+               ? json_null()
+               : json_pack("{s:o, s:o, s:o, s:o, s:o}", "task", show_member(task, "kind"), "node",
+                           show_member(task, "node"), "started", show_time(json_time_at(task, "started_ms")),
+                           "phase", show_member(there, "phase"), "percent", show_member(there, "percent"));
+}
+
+static json_t *report_nodes(const struct backups *backups, const struct core *core, const json_t *memo,
+                            struct reconciler_report *report)
+{
+    json_t *pending = json_array();
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const json_t *said = backups_ask_agent(backups, core, i);
+        const struct kept_problem *why = &backups->nodes[i].problem;
+        const char *name = backups_node_name(core, i);
+        if (said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository"))) {
+            continue;
+        }
+        (void)json_array_append_new(pending, json_string(name));
+        if (*why->message != '\0') {
+            problem_list_add(
+                report->problems, REPORT_WARNING, name,
+                PROBLEM(.code = "repository_missing", .subject = name,
+                        .message = PHRASE(
+                            "%s cannot use the backup repository, and would not archive as the primary",
+                            name),
+                        .detail = DESCRIBE(why), .hint = why->hint));
+        }
+    }
+    return pending;
+}
+
+static const json_t *find_failure(const json_t *memo, const char *kind)
+{
+    return json_object_get(json_object_get(json_object_get(memo, "last"), kind), "problem");
+}
+
+/* Returns whether the newest backup is too old, or there is none. */
+static bool report_backup(const struct core *core, const json_t *memo, struct reconciler_report *report)
+{
+    const json_t *newest = due_newest_backup(memo, false), *catalog = json_object_get(memo, "catalog");
+    const int64_t every_ms = json_time_at(memo, "every_ms"),
+                  finished_ms = json_time_at(newest, "finished_ms");
+    const bool is_running = json_text_is(json_object_get(memo, "task"), "kind", "backup");
+    const bool is_first = newest == NULL && json_object_get(json_object_get(memo, "last"), "backup") == NULL;
+    const bool is_stale =
+        newest == NULL
+            ? !is_first || (!is_running && core->wall_ms - json_time_at(memo, "set_up_ms") > GRACE_MS)
+            : every_ms != 0 && core->wall_ms - finished_ms > 2 * every_ms + GRACE_MS;
+    const char *hint =
+        is_running ? "A backup is running." : PHRASE("Run \"pgregent backup now %s\".", core->cluster);
+    if (find_failure(memo, "survey") != NULL) {
+        warn_of(report, "repository_unusable", "the backup repository cannot be read",
+                find_failure(memo, "survey"));
+    }
+    if (find_failure(memo, "backup") != NULL) {
+        warn_of(report, "backup_failed", "the last backup failed", find_failure(memo, "backup"));
+    }
+    if (newest == NULL && *json_text_at(catalog, "gap") != '\0') {
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "backup_gap",
+                                 .message = "the cluster cannot be restored to the present",
+                                 .detail = PHRASE("The archive lacks %s, and there is no later backup.",
+                                                  json_text_at(catalog, "gap")),
+                                 .hint = hint));
+    } else if (is_stale) {
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "backup_stale",
+                                 .message = newest == NULL
+                                                ? "the repository has no backup of the cluster"
+                                                : PHRASE("the newest backup is from %s", UTC(finished_ms)),
+                                 .hint = hint));
+    }
+    if (core->leads && json_is_null(json_object_get(report->members, "archive")) && !is_first &&
+        backups_primary_is_up(core) && core->now_ms - core->epoch_since_ms > MINUTE_MS) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "backup_not_archiving",
+                    .message = "the primary does not archive WAL, so new commits cannot be restored",
+                    .hint = PHRASE("Run \"pgregent backup setup %s\".", core->cluster)));
+    }
+    return is_stale;
+}
+
+/* Returns whether the last test has failed, or is too long ago. */
+static bool report_proof(const struct core *core, const json_t *memo, struct reconciler_report *report)
+{
+    const int64_t every_ms = json_time_at(memo, "prove_every_ms"),
+                  proven_ms = json_time_at(json_object_get(memo, "proven"), "time_ms");
+    const int64_t since_ms = proven_ms != 0 ? proven_ms : json_time_at(memo, "set_up_ms");
+    if (find_failure(memo, "proof") != NULL) {
+        warn_of(report, "backup_unproven", "the last test restore failed", find_failure(memo, "proof"));
+        return true;
+    }
+    const bool is_overdue = every_ms != 0 && core->wall_ms - since_ms > 2 * every_ms + GRACE_MS;
+    if (is_overdue) {
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         PROBLEM(.code = "backup_unproven",
+                                 .message = PHRASE("no test restore has succeeded since %s", UTC(since_ms)),
+                                 .hint = PHRASE("Run \"pgregent backup prove %s\".", core->cluster)));
+    }
+    return is_overdue;
+}
+
+static void report_policy(const struct backups *backups, const struct core *core, const json_t *memo,
+                          struct reconciler_report *report)
+{
+    const json_t *catalog = json_object_get(memo, "catalog"), *proven = json_object_get(memo, "proven");
+    const int64_t from_ms = json_time_at(catalog, "from_ms"),
+                  newest_ms = json_time_at(due_newest_backup(memo, false), "finished_ms");
+    int64_t until_ms = 0;
+    /* The archive's reconciler has reported before this one, and knows the present. */
+    (void)timestamp_parse(json_text_at(json_object_get(report->members, "archive"), "archived_until"),
+                          &until_ms);
+    until_ms = from_ms == 0                                   ? 0
+               : until_ms > json_time_at(catalog, "until_ms") ? until_ms
+                                                              : json_time_at(catalog, "until_ms");
+    json_t *shown = backups_show_policy(memo);
+    (void)json_object_update_new(
+        shown,
+        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "restorable_from", show_time(from_ms),
+                  "restorable_until", show_time(until_ms), "newest_backup", show_time(newest_ms), "gap",
+                  show_member(catalog, "gap"), "proven",
+                  proven == NULL
+                      ? json_null()
+                      : json_pack("{s:o, s:o, s:o, s:o}", "time", show_time(json_time_at(proven, "time_ms")),
+                                  "target", show_time(json_time_at(proven, "target_ms")), "backup",
+                                  show_member(proven, "backup"), "node", show_member(proven, "node")),
+                  "running", show_running(backups, core, json_object_get(memo, "task")), "waits_for",
+                  fields_encode_optional(json_object_get(memo, "task") == NULL
+                                             ? runner_waits_for(&backups->schedule, core)
+                                             : ""),
+                  "last", show_last(memo), "pending_nodes", report_nodes(backups, core, memo, report)));
+    report_member(report, "backups", shown);
+    report_gauge(report, "pgregent_restorable_from_timestamp_seconds",
+                 "The earliest time to which the cluster can be restored; 0: none.", NULL,
+                 (double)from_ms / 1000);
+    report_gauge(report, "pgregent_restorable_until_timestamp_seconds", "The latest such time.", NULL,
+                 (double)until_ms / 1000);
+    report_gauge(report, "pgregent_backup_timestamp_seconds",
+                 "When the newest usable backup ended; 0: there is none.", NULL, (double)newest_ms / 1000);
+    report_gauge(report, "pgregent_backup_proven_timestamp_seconds",
+                 "When a test restore last succeeded; 0: never.", NULL,
+                 (double)json_time_at(proven, "time_ms") / 1000);
+    report_gauge(report, "pgregent_backup_stale",
+                 "1: there is no usable backup, or it is older than twice the interval.", NULL,
+                 report_backup(core, memo, report));
+    report_gauge(report, "pgregent_backup_unproven", "1: the last test restore failed, or is overdue.", NULL,
+                 report_proof(core, memo, report));
+    report_gauge(report, "pgregent_backup_failing",
+                 "1: the last backup failed, or the repository cannot be read.", NULL,
+                 find_failure(memo, "backup") != NULL || find_failure(memo, "survey") != NULL);
+}
+
+/* --- Restores */
+
+json_t *backups_show_kept(const struct backups *backups, const struct core *core)
+{
+    json_t *kept = json_array();
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        JSON_EACH (path, json_object_get(backups_ask_agent(backups, core, i), "kept")) {
+            (void)json_array_append_new(
+                kept, json_pack("{s:s, s:o}", "node", backups_node_name(core, i), "path",
+                                json_printable(json_is_string(path) ? json_string_value(path) : "")));
+        }
+    }
+    return kept;
+}
+
+static void report_state(const struct core *core, const json_t *memo, const char *waits_for,
+                         struct reconciler_report *report)
+{
+    const char *target = json_text_at(json_object_get(memo, "plan"), "to"),
+               *node = json_text_at(memo, "node"), *cluster = core->cluster;
+    const bool awaits = json_text_is(memo, "state", "ready") && !json_flag_at(memo, "confirmed");
+    const struct problem failure = problem_decode(json_object_get(memo, "problem"));
+    if (json_text_is(memo, "state", "failed")) {
+        problem_list_add(
+            report->problems, REPORT_NOTICE, NULL,
+            PROBLEM(.code = "restore_failed", .message = PHRASE("the restore to %s failed", target),
+                    .detail = failure.message,
+                    .hint = PHRASE("To dismiss this, run \"pgregent restore %s --cancel\".", cluster)));
+    } else if (json_flag_at(memo, "beside")) {
+        problem_list_add(
+            report->problems, REPORT_NOTICE, NULL,
+            PROBLEM(.code = "restore_beside", .subject = node,
+                    .message = PHRASE("%s %s a copy of the cluster as of %s", node,
+                                      awaits ? "has" : "is making", target),
+                    .detail = waits_for,
+                    .hint = PHRASE("To remove it, run \"pgregent restore %s --cancel\".", cluster)));
+    } else if (json_flag_at(memo, "is_under_way")) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "restore_running",
+                    .message = awaits ? PHRASE("a restore to %s waits for confirmation", target)
+                                      : PHRASE("%s is restoring the cluster to %s",
+                                               json_text_at(memo, "operator"), target),
+                    .detail =
+                        awaits ? "Until then there are no backups, restarts or switchovers." : waits_for,
+                    .hint =
+                        awaits
+                            ? PHRASE(
+                                  "Run \"pgregent restore %s --confirm\" or \"pgregent restore %s --cancel\".",
+                                  cluster, cluster)
+                            : PHRASE("Follow it with \"pgregent restore %s\".", cluster)));
+    }
+}
+
+static json_t *show_restore(const struct backups *backups, const struct core *core, const json_t *memo,
+                            const char *waits_for)
+{
+    const json_t *plan = json_object_get(memo, "plan");
+    const json_t *task =
+        backups_find_task(backups, core, record_find(&core->record, json_text_at(memo, "node")), SLOT_COPY,
+                          json_count_at(memo, "id"));
+    const bool is_copying = json_text_is(memo, "state", "copying");
+    const json_t *server = json_text_is(memo, "state", "ready") && json_text_is(task, "state", "done")
+                               ? json_object_get(task, "result")
+                               : NULL;
+    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
+                     show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
+                     show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
+                     show_member(memo, "node"), "target", show_member(plan, "to"), "backup",
+                     show_member(plan, "backup"), "beside", json_flag_at(memo, "beside"), "confirmed",
+                     json_flag_at(memo, "confirmed"), "phase", show_member(is_copying ? task : NULL, "phase"),
+                     "percent", show_member(is_copying ? task : NULL, "percent"), "waits_for",
+                     fields_encode_optional(waits_for), "last_commit",
+                     show_member(json_object_get(memo, "copy"), "last_commit"), "socket_dir",
+                     show_member(server, "socket_dir"), "port", show_member(server, "port"), "problem",
+                     show_member(memo, "problem"));
+}
+
+void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)
+{
+    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO),
+                 *restore = backups_memo(backups, core, RESTORE_MEMO);
+    json_t *kept = backups_show_kept(backups, core);
+    if (policy != NULL) {
+        report_policy(backups, core, policy, report);
+    } else {
+        report_member(report, "backups", json_null());
+    }
+    if (restore != NULL) {
+        report_state(core, restore, runner_waits_for(&backups->restore, core), report);
+    }
+    report_member(report, "restore",
+                  restore == NULL
+                      ? json_null()
+                      : show_restore(backups, core, restore, runner_waits_for(&backups->restore, core)));
+    if (json_array_size(kept) > 0 && !json_flag_at(restore, "is_replacing")) {
+        const json_t *first = json_array_get(kept, 0);
+        problem_list_add(
+            report->problems, REPORT_NOTICE, NULL,
+            PROBLEM(.code = "restore_data_kept", .message = "the data from before a restore is kept",
+                    .detail = PHRASE("On %s it is in %s.", json_text_at(first, "node"),
+                                     json_text_at(first, "path")),
+                    .hint = PHRASE("To delete it on all nodes, run \"pgregent restore %s --release\".",
+                                   core->cluster)));
+    }
+    report_member(report, "kept_data", kept);
+}
