@@ -83,7 +83,7 @@ bool is_rewinding(const json_t *node)
     return strcmp(text_of(json_object_get(node, "progress"), "phase"), "rewinding") == 0;
 }
 
-static void say_size(FILE *out, const char *before, int64_t bytes)
+void say_size(FILE *out, const char *before, int64_t bytes)
 {
     static const char *const units[] = {"kB", "MB", "GB", "TB"};
     double amount = (double)bytes / 1024;

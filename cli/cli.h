@@ -12,6 +12,7 @@
 
 #include "base/json_each.h"
 #include "base/problem.h"
+#include "cli/backup_options.h"
 #include "cli/setup_options.h"
 
 /* Scripts depend on these. */
@@ -67,6 +68,7 @@ enum exit_code {
     X(FOLLOW, "follow", "", "print events as they happen, until interrupted")                                \
     X(PORT, "port", "PORT", "the port on 127.0.0.1; default: a free one")                                    \
     X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
+    BACKUP_OPTION_MAP(X)                                                                                     \
     SETUP_OPTION_MAP(X)
 #define X(name, text, value, help) OPTION_##name,
 enum option_id { OPTION_MAP(X) OPTION_NR };
@@ -75,7 +77,7 @@ enum option_id { OPTION_MAP(X) OPTION_NR };
 
 enum { ENDPOINTS_MAX = 9, ARGUMENTS_MAX = 130 };
 
-enum output { OUTPUT_TEXT, OUTPUT_JSON };
+enum output { OUTPUT_TEXT, OUTPUT_JSON, OUTPUT_NONE /* For a part of a command whose output is JSON. */ };
 
 struct cli {
     const char *options[OPTION_NR]; /* NULL: not given; "" for those without a value. */
@@ -240,6 +242,10 @@ void show_problem(FILE *out, const json_t *problem);
 void show_impact(FILE *out, const json_t *dry_run);
 /* "pg3: clone: copying, 1.2 GB of 4.0 GB (30%), 50.0 MB/s, 56 s left", if @node reports any. */
 void show_progress(FILE *out, const json_t *node);
+void say_size(FILE *out, const char *before, int64_t bytes);
+/* backups.c: "2027-01-31 02:30:00 UTC" for a time of the API, and the line of `status` about @backups, if it is an object. */
+#define SHOWN_TIME(text) PHRASE("%.10s %.8s UTC", (text), strlen(text) > 11 ? (text) + 11 : "")
+void show_backups(const json_t *backups);
 /* discarded.c. @omits_empty: say nothing of a node that had no commits beyond the fork. */
 void show_discarded_writes(const json_t *recovery, bool omits_empty);
 bool is_rewinding(const json_t *node);

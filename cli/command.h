@@ -39,6 +39,7 @@ struct command {
 };
 
 extern const struct command operation_commands[]; /* commands.c */
+extern const struct command backup_commands[];    /* backup/commands.c */
 extern const struct command setup_commands[];     /* setup/commands.c */
 
 /* --- cluster_name.c */

@@ -13,7 +13,7 @@ static const struct {
 
 const struct command *command_at(unsigned index)
 {
-    static const struct command *const tables[] = {operation_commands, setup_commands};
+    static const struct command *const tables[] = {operation_commands, backup_commands, setup_commands};
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
         for (const struct command *command = tables[i]; command->name != NULL; command++) {
             if (index-- == 0) {

@@ -100,9 +100,10 @@ static bool read_options(int argc, char **argv, struct cli *cli)
 }
 
 /* What the controllers would refuse, or an older one would silently cut or ignore. */
-static int check_values(const struct cli *cli)
+static int check_values(const struct command *command, const struct cli *cli)
 {
-    static const enum option_id durations[] = {OPTION_DEADLINE, OPTION_FOR};
+    static const enum option_id durations[] = {OPTION_DEADLINE, OPTION_FOR, OPTION_EVERY, OPTION_FULL_EVERY,
+                                               OPTION_PROVE_EVERY};
     static const enum option_id addresses[] = {OPTION_PEER, OPTION_API};
     static const enum option_id names[] = {OPTION_TO, OPTION_TAKE_OVER};
     const char *reason = cli->options[OPTION_REASON];
@@ -125,7 +126,7 @@ static int check_values(const struct cli *cli)
     }
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const char *name = cli->options[names[i]];
-        if (name != NULL && *name != '\0' && check_name(name) != EXIT_DONE) {
+        if (name != NULL && *name != '\0' && !command->takes_any_text && check_name(name) != EXIT_DONE) {
             return EXIT_REFUSED; /* As for any name that the controllers do not know. */
         }
     }
@@ -160,7 +161,7 @@ static int check_usage(const struct command *command, const struct cli *cli)
             return EXIT_USAGE;
         }
     }
-    return check_values(cli);
+    return check_values(command, cli);
 }
 
 int main(int argc, char **argv)

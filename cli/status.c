@@ -175,6 +175,7 @@ static void show_headlines(struct cli *cli, const json_t *cluster)
     show_protection(cluster);
     show_readiness(cluster, is_listed(cluster, json_object_get(cluster, "failover_ready")));
     show_standby_names(cluster);
+    show_backups(json_object_get(cluster, "backups"));
     show_controller_health(
         cluster, json_object_get(has(cluster, "controllers") ? cluster : group.json, "controllers"));
     reply_release(&group);

@@ -1,0 +1,150 @@
+/* Root defines a repository by writing it into the state of this host's agent, so its keys pass no controller
+ * (cluster/repository.h). */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/file.h"
+#include "base/json_stream.h"
+#include "cli/backup/internal.h"
+#include "cluster/repository.h"
+#include "setup/setup.h"
+#include "yaml/tree.h"
+
+enum { SALT_BYTES = 16, KEEP_DAYS_MOST = 36500 };
+
+static const char *offered; /* The file that this command has added. */
+
+struct agent {
+    const char *node, *state_dir;
+    struct account owner;
+};
+
+static int find_agent(const struct cli *cli, struct agent *ret_agent)
+{
+    const char *text;
+    json_t *file = NULL;
+    struct error err;
+    if (file_get(AGENT_FILE, &text, &err) == ERR_OK) {
+        (void)tree_read(text, strlen(text), AGENT_FILE, NULL, &file, &err);
+    }
+    *ret_agent = (struct agent){.node = text_of(keep_json(file), "node"),
+                                .state_dir = *text_of(file, "state_dir") != '\0' ? text_of(file, "state_dir")
+                                                                                 : AGENT_HOME};
+    if (strcmp(text_of(file, "cluster"), cli->arguments[0]) != 0 ||
+        !account_owning(ret_agent->state_dir, &ret_agent->owner) ||
+        (geteuid() != 0 && geteuid() != ret_agent->owner.uid)) {
+        return complain_of(
+            EXIT_REFUSED,
+            PROBLEM(.code = "root_needed",
+                    .message = "a repository is defined by root, on a database host of the cluster",
+                    .detail =
+                        "Its keys go to that host's agent, as " AGENT_FILE " names it, and to no controller.",
+                    .hint = "Run the command there, with sudo."));
+    }
+    return EXIT_DONE;
+}
+
+static const char *definition_path(const struct agent *agent, const char *id)
+{
+    return text_printf("%s/" BACKUP_DIRECTORY "/%s.json", agent->state_dir, id);
+}
+
+static json_t *read_present(const struct agent *agent)
+{
+    const char *id = file_text_as(&agent->owner, text_printf("%s/" BACKUP_ID_IN_USE, agent->state_dir));
+    return repository_is_id(id)
+               ? keep_json(json_loads(file_text_as(&agent->owner, definition_path(agent, id)), 0, NULL))
+               : NULL;
+}
+
+static int read_options(const struct cli *cli, const char *stanza, json_t *options, struct error *err)
+{
+    const char *path = cli->options[OPTION_REPO_CONFIG], *keep = cli->options[OPTION_KEEP];
+    char *text = NULL, *end = NULL;
+    size_t length;
+    if (path != NULL && (file_read(path, &text, &length, err) != ERR_OK ||
+                         (repository_read_options(keep_memory(text), stanza, options, err) != ERR_OK &&
+                          error_wrap(err, "%s", path) != ERR_OK))) {
+        return ERR_INVALID;
+    }
+    const long days = keep == NULL ? 0 : strtol(keep, &end, 10);
+    if (keep != NULL && (days < 1 || days > KEEP_DAYS_MOST || (*end != '\0' && strcmp(end, "d") != 0))) {
+        return error_set(err, ERR_INVALID, "--keep: expected a number of days, such as 14");
+    }
+    if (keep != NULL) {
+        put_text(options, "repo1-retention-full-type", "time");
+        put_text(options, "repo1-retention-full", text_printf("%ld", days));
+    }
+    return ERR_OK;
+}
+
+/* Without --repo, the options change the present repository. With it, only the retention is carried over. */
+static json_t *define(const struct cli *cli, const json_t *present, struct error *err)
+{
+    const char *stanza = cli->options[OPTION_STANZA] != NULL ? cli->options[OPTION_STANZA]
+                         : present != NULL                   ? text_of(present, "stanza")
+                                                             : cli->arguments[0];
+    json_t *before = json_object_get(present, "options");
+    const bool is_other = cli->options[OPTION_REPO] != NULL &&
+                          (cli->options[OPTION_REPO_CONFIG] != NULL ||
+                           strcmp(cli->options[OPTION_REPO], text_of(present, "location")) != 0);
+    json_t *options = before != NULL && !is_other ? json_deep_copy(before) : json_object();
+    if (read_options(cli, stanza, options, err) != ERR_OK) {
+        json_decref(options);
+        return NULL;
+    }
+    if (json_object_get(options, "repo1-retention-full") == NULL) {
+        (void)json_object_set(options, "repo1-retention-full",
+                              json_object_get(before, "repo1-retention-full"));
+        (void)json_object_set(options, "repo1-retention-full-type",
+                              json_object_get(before, "repo1-retention-full-type"));
+    }
+    json_t *definition = keep_json(repository_define(cli->options[OPTION_REPO], stanza, options, err));
+    if (definition != NULL) {
+        put_text(definition, "salt", text_of(present, "salt"));
+    }
+    if (definition != NULL && !json_equal(definition, present)) {
+        put_text(definition, "salt", random_hex(SALT_BYTES));
+    }
+    return definition;
+}
+
+int offer_repository(const struct cli *cli, char *target, size_t size)
+{
+    struct agent agent;
+    struct error err = {0};
+    char id[REPOSITORY_ID_SIZE];
+    if (cli->options[OPTION_REPO] == NULL && cli->options[OPTION_REPO_CONFIG] == NULL &&
+        cli->options[OPTION_STANZA] == NULL && cli->options[OPTION_KEEP] == NULL) {
+        return EXIT_DONE;
+    }
+    const int exit_code = find_agent(cli, &agent);
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    const json_t *definition = define(cli, read_present(&agent), &err);
+    if (definition == NULL) {
+        return complain_of(EXIT_USAGE, error_problem(&err));
+    }
+    const char *path = definition_path(&agent, repository_id(definition, id));
+    if (!path_exists(path)) {
+        if (directory_make(path_parent(path), agent.owner.uid, agent.owner.gid, 0700, &err) != ERR_OK ||
+            file_put(path, keep_memory(json_dumps(definition, JSON_COMPACT)), agent.owner.uid,
+                     agent.owner.gid, 0600, &err) != ERR_OK) {
+            return complain_of(EXIT_REFUSED, error_problem(&err));
+        }
+        offered = path;
+    }
+    target_add(target, size, "repository", id);
+    target_add(target, size, "source", agent.node);
+    return EXIT_DONE;
+}
+
+void offer_withdraw(void)
+{
+    if (offered != NULL) {
+        (void)file_remove(offered, NULL);
+        (void)file_remove(text_replace(offered, ".json", ".conf"), NULL);
+    }
+}

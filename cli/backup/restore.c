@@ -1,0 +1,313 @@
+/* `pgregent restore`. The leader does the work, so interrupting the command stops nothing. */
+#include <string.h>
+
+#include "base/problem_json.h"
+#include "cli/backup/internal.h"
+#include "cli/operation.h"
+
+struct watch {
+    struct following following;
+    int64_t id; /* 0: whichever there is. */
+    char state[32];
+    struct news news;
+    json_t *cluster; /* At the end. */
+};
+
+static bool is_in(const json_t *restore, const char *state)
+{
+    return strcmp(text_of(restore, "state"), state) == 0;
+}
+
+static const char *describe_step(const json_t *restore, const char *before, char ret_line[PHRASE_SIZE])
+{
+    const char *node = text_of(restore, "node");
+    return is_in(restore, "stopping") ? "stopping the cluster"
+           : is_in(restore, "installing")
+               ? text_format(ret_line, PHRASE_SIZE, "replacing the data of %s", node)
+           : is_in(restore, "promoting") ? text_format(ret_line, PHRASE_SIZE, "making %s the primary", node)
+           : is_in(restore, "undoing")   ? "starting the old cluster again"
+           : is_in(restore, "copying") && *before != '\0'
+               ? "a failover has outdated the copy, so it is made again"
+               : NULL;
+}
+
+static int look(struct following *following, json_t *cluster)
+{
+    struct watch *watch = (struct watch *)following;
+    const json_t *restore = json_object_get(cluster, "restore");
+    char line[PHRASE_SIZE];
+    if (*text_of(cluster, "leader") == '\0') {
+        return UNHEARD;
+    }
+    if (!json_is_object(restore) || (watch->id != 0 && watch->id != number_of(restore, "id"))) {
+        return watch->id == 0
+                   ? complain_of(EXIT_REFUSED,
+                                 PROBLEM(.code = "nothing_to_do", .message = "no restore is in progress",
+                                         .hint = "Name a target with --to."))
+                   : complain_of(EXIT_FAILED, PROBLEM(.code = "state_changed",
+                                                      .message = "the restore was cancelled or replaced"));
+    }
+    watch->id = number_of(restore, "id");
+    if (is_in(restore, "failed")) {
+        return complain_of(EXIT_FAILED, problem_decode(json_object_get(restore, "problem")));
+    }
+    if (is_in(restore, "finished") ||
+        (is_in(restore, "ready") && !is_set(restore, "confirmed") && number_of(restore, "port") != 0)) {
+        watch->cluster = json_incref(cluster);
+        return EXIT_DONE;
+    }
+    if (!is_in(restore, watch->state)) {
+        following_progress(following, describe_step(restore, watch->state, line));
+        (void)text_format(watch->state, sizeof watch->state, "%s", text_of(restore, "state"));
+    }
+    const char *news = tell_news(&watch->news, restore);
+    if (news != NULL) {
+        following_progress(following, news);
+    }
+    following_wait(following, text_of(restore, "waits_for"));
+    return GOES_ON;
+}
+
+/* @ret_cluster is the status when the copy waits for the operator, or the restore has finished. */
+static int follow(struct cli *cli, int64_t id, json_t **ret_cluster)
+{
+    struct watch watch = {.following = {.cli = cli,
+                                        .cluster = cli->arguments[0],
+                                        .look = look,
+                                        .unheard = "the next one continues the restore"},
+                          .id = id};
+    const int exit_code = follow_operation(&watch.following);
+    json_decref(*ret_cluster);
+    *ret_cluster = watch.cluster;
+    return exit_code;
+}
+
+/* --- What the operator is told */
+
+static void show_plan(const json_t *plan)
+{
+    say("%s %s the backup %s", text_of(plan, "node"), is_set(plan, "dry_run") ? "would restore" : "restores",
+        text_of(plan, "backup"));
+    say_size(stdout, " (", number_of(plan, "size_bytes"));
+    say(") beside its own data, and replay%s timeline %lld up to %s\n", is_set(plan, "dry_run") ? "" : "s",
+        (long long)number_of(plan, "timeline"),
+        strcmp(text_of(plan, "target"), "latest") == 0 ? "the end of the archive" : text_of(plan, "target"));
+    (void)fflush(stdout);
+    if (is_set(plan, "is_archive_behind")) {
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = "the primary has WAL that it could not archive",
+                            .detail = "A restore cannot reach those commits."));
+    }
+}
+
+static void show_copy(const json_t *restore)
+{
+    say("the copy is ready");
+    if (*text_of(restore, "last_commit") != '\0') {
+        say("; its last commit is from %s", text_of(restore, "last_commit"));
+    }
+    say("\nTo query it, run on %s:\n    runuser -u postgres -- psql -h %s -p %lld\n",
+        text_of(restore, "node"), text_of(restore, "socket_dir"), (long long)number_of(restore, "port"));
+    (void)fflush(stdout);
+}
+
+/* --- The steps */
+
+static int begin(struct cli *cli, int64_t *ret_id)
+{
+    static const struct {
+        enum option_id option;
+        const char *name;
+    } texts[] = {{OPTION_TO, "target"},
+                 {OPTION_NODE, "node"},
+                 {OPTION_BACKUP, "backup"},
+                 {OPTION_TIMELINE, "timeline"}},
+      flags[] = {{OPTION_BESIDE, "beside"},
+                 {OPTION_YES, "confirmed"},
+                 {OPTION_FORCE, "force"},
+                 {OPTION_DRY_RUN, "dry_run"}};
+    char target[2048];
+    json_t *plan = NULL;
+    (void)text_format(target, sizeof target, "/v1/clusters/%s/restore", cli->arguments[0]);
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        target_add(target, sizeof target, texts[i].name, cli->options[texts[i].option]);
+        target_add(target, sizeof target, flags[i].name,
+                   cli->options[flags[i].option] == NULL ? NULL : "true");
+    }
+    int exit_code = offer_repository(cli, target, sizeof target);
+    exit_code = exit_code == EXIT_DONE ? ask(cli, &plan, "", "%s", target) : exit_code;
+    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
+        show_plan(plan);
+    }
+    if (exit_code == EXIT_DONE && is_set(plan, "dry_run") && !print_answer(cli, plan)) {
+        say("nothing was changed (--dry-run)\n");
+    }
+    if (exit_code == EXIT_REFUSED || is_set(plan, "dry_run")) {
+        offer_withdraw();
+    }
+    *ret_id = number_of(plan, "id");
+    json_decref(plan);
+    return exit_code;
+}
+
+static int order(struct cli *cli, const char *what, json_t **ret_answer)
+{
+    json_t *answer = NULL;
+    const int exit_code = ask(cli, &answer, "", "/v1/clusters/%s/restore/%s", cli->arguments[0], what);
+    if (ret_answer != NULL) {
+        *ret_answer = answer;
+    } else {
+        json_decref(answer);
+    }
+    return exit_code;
+}
+
+/* GOES_ON: the operator has confirmed it. */
+static int offer_choice(struct cli *cli, const json_t *restore)
+{
+    const char *cluster = cli->arguments[0];
+    if (print_answer(cli, restore)) {
+        return EXIT_DONE;
+    }
+    show_copy(restore);
+    if (is_set(restore, "beside")) {
+        say_hint(stdout, "To remove it, run \"pgregent restore %s --cancel\".", cluster);
+        return EXIT_DONE;
+    }
+    say("The cluster is unchanged. Going on disconnects all clients, and discards every commit after the target.\n"
+        "Logical replication slots are lost. The present data is kept on each host.\n");
+    say_hint(
+        stdout,
+        "To go on later, run \"pgregent restore %s --confirm\". To give up, use --cancel, or try another --to.",
+        cluster);
+    (void)fflush(stdout);
+    if (!is_interactive(cli)) {
+        return EXIT_DONE;
+    }
+    int exit_code = ask_to_continue();
+    exit_code = exit_code == EXIT_DONE
+                    ? order(cli, PHRASE("confirm?id=%lld", (long long)number_of(restore, "id")), NULL)
+                    : exit_code;
+    return exit_code == EXIT_DONE ? GOES_ON : exit_code;
+}
+
+/* On new hosts, only the primary archives so far. */
+static int complete_archiving(struct cli *cli, const json_t *backups)
+{
+    json_t *settings = NULL;
+    int exit_code = ask(cli, &settings, NULL, "/v1/clusters/%s/settings", cli->arguments[0]);
+    const json_t *declared = json_object_get(json_object_get(settings, "postgresql"), "parameters");
+    if (exit_code == EXIT_DONE && json_is_object(backups) &&
+        strcmp(text_of(declared, "archive_command"), text_of(backups, "archive_command")) != 0) {
+        exit_code = declare_archiving(cli, backups, json_object_get(declared, "archive_timeout") == NULL);
+    }
+    json_decref(settings);
+    return exit_code;
+}
+
+static int finish(struct cli *cli, json_t **cluster)
+{
+    const char *name = cli->arguments[0];
+    if (cli->output == OUTPUT_TEXT) {
+        say("%s is restored to %s, with %s as the primary; waiting for the standbys\n", name,
+            text_of(json_object_get(*cluster, "restore"), "target"), text_of(*cluster, "primary"));
+        (void)fflush(stdout);
+    }
+    int exit_code = wait_for_cluster(cli, name, NULL, GOAL_IDLE);
+    exit_code =
+        exit_code == EXIT_DONE ? complete_archiving(cli, json_object_get(*cluster, "backups")) : exit_code;
+    json_decref(*cluster);
+    *cluster = NULL;
+    exit_code = exit_code == EXIT_DONE      ? ask(cli, cluster, NULL, "/v1/clusters/%s", name)
+                : exit_code == EXIT_REFUSED ? EXIT_FAILED
+                                            : exit_code;
+    if (exit_code == EXIT_DONE && !print_answer(cli, json_object_get(*cluster, "restore"))) {
+        show_readiness(*cluster, false);
+        say_hint(
+            stdout,
+            "A new backup is being taken. When you no longer need the old data, run \"pgregent restore %s --release\".",
+            name);
+    }
+    return exit_code;
+}
+
+static int cancel(struct cli *cli)
+{
+    json_t *answer = NULL;
+    const int exit_code = order(cli, "cancel", &answer);
+    if (exit_code == EXIT_DONE && !print_answer(cli, answer)) {
+        say("the restore is cancelled, and its copy is being removed\n");
+    }
+    json_decref(answer);
+    return exit_code;
+}
+
+static int release(struct cli *cli)
+{
+    json_t *answer = NULL;
+    int exit_code = confirm(cli, "This deletes the data from before each restore of %s, on all nodes.",
+                            cli->arguments[0]);
+    exit_code = exit_code == EXIT_DONE ? order(cli, "release", &answer) : exit_code;
+    if (exit_code == EXIT_DONE && !print_answer(cli, answer)) {
+        say("%s", json_array_size(json_object_get(answer, "released")) == 0
+                      ? "no node that is up keeps any data\n"
+                      : "");
+        JSON_EACH (item, json_object_get(answer, "released")) {
+            say("%s is deleting %s\n", text_of(item, "node"), text_of(item, "path"));
+        }
+    }
+    json_decref(answer);
+    return exit_code;
+}
+
+static int check_usage(const struct cli *cli)
+{
+    static const enum option_id of_target[] = {OPTION_BESIDE,   OPTION_NODE,  OPTION_BACKUP,
+                                               OPTION_TIMELINE, OPTION_REPO,  OPTION_REPO_CONFIG,
+                                               OPTION_STANZA,   OPTION_FORCE, OPTION_DRY_RUN};
+    const char *const *options = cli->options, *name = cli->arguments[0];
+    if (name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_-")] != '\0') {
+        return complain(EXIT_USAGE, "\"%s\" is not the name of a cluster; put a time with a blank in quotes",
+                        name);
+    }
+    if ((options[OPTION_TO] != NULL) + (options[OPTION_CONFIRM] != NULL) + (options[OPTION_CANCEL] != NULL) +
+            (options[OPTION_RELEASE] != NULL) >
+        1) {
+        return complain(EXIT_USAGE, "give only one of --to, --confirm, --cancel and --release");
+    }
+    for (size_t i = 0; i < sizeof of_target / sizeof of_target[0]; i++) {
+        if (options[of_target[i]] != NULL && options[OPTION_TO] == NULL) {
+            return complain(EXIT_USAGE, "these options need a target: pass --to TIME, or --to latest");
+        }
+    }
+    return EXIT_DONE;
+}
+
+int run_restore(struct cli *cli)
+{
+    json_t *cluster = NULL;
+    int64_t id = 0;
+    int exit_code = check_usage(cli);
+    if (exit_code != EXIT_DONE || cli->options[OPTION_CANCEL] != NULL ||
+        cli->options[OPTION_RELEASE] != NULL) {
+        return exit_code != EXIT_DONE                ? exit_code
+               : cli->options[OPTION_CANCEL] != NULL ? cancel(cli)
+                                                     : release(cli);
+    }
+    exit_code = cli->options[OPTION_TO] != NULL        ? begin(cli, &id)
+                : cli->options[OPTION_CONFIRM] != NULL ? order(cli, "confirm", NULL)
+                                                       : EXIT_DONE;
+    if (exit_code != EXIT_DONE || cli->options[OPTION_DRY_RUN] != NULL) {
+        return exit_code;
+    }
+    do {
+        exit_code = follow(cli, id, &cluster);
+        const json_t *restore = json_object_get(cluster, "restore");
+        id = number_of(restore, "id");
+        exit_code = exit_code != EXIT_DONE    ? exit_code
+                    : is_in(restore, "ready") ? offer_choice(cli, restore)
+                                              : finish(cli, &cluster);
+    } while (exit_code == GOES_ON);
+    json_decref(cluster);
+    return exit_code;
+}
