@@ -32,8 +32,8 @@ LAYERS = [
     "controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
-    "controller/reconcilers/settings controller/reconcilers/backups",
-    "controller/reconcilers/drift controller/service/api",
+    "controller/reconcilers/settings",
+    "controller/reconcilers/backups controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",
 ]
 # These use the product, and the product does not use them.

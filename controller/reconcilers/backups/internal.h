@@ -91,6 +91,10 @@ nodeset backups_find_agents(const struct backups *backups, const struct core *co
 /* The task @id in @slot there, or NULL. */
 const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
                                 const char *slot, uint64_t id);
+/* The servers still archive to a repository, but its schedule is gone, as after `forget` or with new controllers. */
+bool backups_are_orphaned(const struct backups *backups, const struct core *core);
+/* Gives the order the cluster's "repository" and "source", unless it has its own. False: there is none. */
+bool backups_name_repository(struct backups *backups, const struct core *core);
 bool backups_primary_is_up(const struct core *core);
 /* Among @nodes: a standby that streams, and rather one that no commit waits for. NO_NODE: there is none. */
 uint32_t backups_choose_standby(const struct core *core, nodeset nodes);

@@ -1,3 +1,3 @@
 backups_library = static_library('backups', 'due.c', 'nodes.c', 'reconciler.c', 'restore.c', 'restore_order.c',
-  'schedule.c', 'setup_order.c', 'status.c', 'upkeep.c', dependencies: [repository_dep, restart_dep])
-backups_dep = declare_dependency(link_with: backups_library, dependencies: [repository_dep, restart_dep])
+  'schedule.c', 'setup_order.c', 'status.c', 'upkeep.c', dependencies: [repository_dep, restart_dep, settings_memo_dep])
+backups_dep = declare_dependency(link_with: backups_library, dependencies: [repository_dep, restart_dep, settings_memo_dep])

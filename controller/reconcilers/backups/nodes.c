@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "controller/reconcilers/backups/internal.h"
+#include "controller/reconcilers/settings/proposal.h"
 
 const char *backups_node_name(const struct core *core, uint32_t node)
 {
@@ -34,6 +35,34 @@ const json_t *backups_find_task(const struct backups *backups, const struct core
     const json_t *task =
         json_object_get(json_object_get(backups_ask_agent(backups, core, node), "tasks"), slot);
     return json_count_at(task, "id") == id ? task : NULL;
+}
+
+bool backups_are_orphaned(const struct backups *backups, const struct core *core)
+{
+    const json_t *declaration = settings_declaration(backups_memo(backups, core, SETTINGS_MEMO));
+    return backups_memo(backups, core, BACKUPS_MEMO) == NULL &&
+           strstr(json_text_at(json_object_get(declaration, "parameters"), "archive_command"),
+                  "/" PGBACKREST_CONFIG " --stanza=") != NULL &&
+           repository_is_id(
+               json_text_at(backups_ask_agent(backups, core, core->record.primary), "repository"));
+}
+
+bool backups_name_repository(struct backups *backups, const struct core *core)
+{
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
+    const uint32_t primary = core->record.primary;
+    if (json_object_get(backups->words, "repository") != NULL) {
+        return true;
+    }
+    if (memo == NULL && !backups_are_orphaned(backups, core)) {
+        return false;
+    }
+    (void)json_object_update_new(
+        backups->words,
+        json_pack("{s:s, s:s}", "repository",
+                  json_text_at(memo != NULL ? memo : backups_ask_agent(backups, core, primary), "repository"),
+                  "source", memo != NULL ? json_text_at(memo, "source") : backups_node_name(core, primary)));
+    return true;
 }
 
 bool backups_primary_is_up(const struct core *core)

@@ -73,8 +73,7 @@ static bool choose_node(struct backups *backups, const struct core *core)
 
 static bool check_restore(struct backups *backups, const struct core *core)
 {
-    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO),
-                 *memo = backups_memo(backups, core, RESTORE_MEMO);
+    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
     const bool is_beside = json_flag_at(backups->words, "beside");
     if (json_object_get(backups->words, "target") == NULL) {
         runner_reply(&backups->order, ERR_INVALID, PROBLEM(.message = "target is required"));
@@ -84,15 +83,10 @@ static bool check_restore(struct backups *backups, const struct core *core)
         (is_beside || !(record_is_restoring(&core->record) || is_stuck(backups, core, memo)))) {
         return refuse_late(backups, core);
     }
-    if (json_object_get(backups->words, "repository") == NULL) {
-        if (policy == NULL) {
-            return runner_refuse(&backups->order, PROBLEM(.code = "backups_not_set_up",
-                                                          .message = "the cluster has no backup repository",
-                                                          .hint = "Name one with --repo and --repo-config."));
-        }
-        (void)json_object_set_new(backups->words, "repository",
-                                  json_string(json_text_at(policy, "repository")));
-        (void)json_object_set_new(backups->words, "source", json_string(json_text_at(policy, "source")));
+    if (!backups_name_repository(backups, core)) {
+        return runner_refuse(&backups->order, PROBLEM(.code = "backups_not_set_up",
+                                                      .message = "the cluster has no backup repository",
+                                                      .hint = "Name one with --repo and --repo-config."));
     }
     return order_admits(backups, core, is_beside ? INTENT_RESTORE_BESIDE : INTENT_RESTORE) &&
            choose_node(backups, core);

@@ -17,7 +17,6 @@ static const struct problem not_set_up = {.code = "backups_not_set_up",
 
 static bool check_setup(struct backups *backups, const struct core *core)
 {
-    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
     const struct reconciler_host *host = backups->host;
     if (!order_admits(backups, core, INTENT_SET_UP_BACKUPS)) {
         return false;
@@ -30,13 +29,8 @@ static bool check_setup(struct backups *backups, const struct core *core)
             return false;
         }
     }
-    if (json_object_get(backups->words, "repository") == NULL) {
-        if (memo == NULL) {
-            return runner_refuse(&backups->order, not_set_up);
-        }
-        (void)json_object_set_new(backups->words, "repository",
-                                  json_string(json_text_at(memo, "repository")));
-        (void)json_object_set_new(backups->words, "source", json_string(json_text_at(memo, "source")));
+    if (!backups_name_repository(backups, core)) {
+        return runner_refuse(&backups->order, not_set_up);
     }
     backups->left = backups_find_agents(backups, core);
     for (uint32_t i = 0; i < core->n_slots; i++) {

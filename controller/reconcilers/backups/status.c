@@ -7,6 +7,8 @@
 #include "base/timestamp.h"
 #include "controller/reconcilers/backups/internal.h"
 
+#define STALE_HELP "1: there is no usable backup, or it is older than twice the interval."
+
 enum { GRACE_MS = 10 * MINUTE_MS };
 
 static json_t *show_time(int64_t wall_ms)
@@ -211,9 +213,7 @@ static void report_policy(const struct backups *backups, const struct core *core
     report_gauge(report, "pgregent_backup_proven_timestamp_seconds",
                  "When a test restore last succeeded; 0: never.", NULL,
                  (double)json_time_at(proven, "time_ms") / 1000);
-    report_gauge(report, "pgregent_backup_stale",
-                 "1: there is no usable backup, or it is older than twice the interval.", NULL,
-                 report_backup(core, memo, report));
+    report_gauge(report, "pgregent_backup_stale", STALE_HELP, NULL, report_backup(core, memo, report));
     report_gauge(report, "pgregent_backup_unproven", "1: the last test restore failed, or is overdue.", NULL,
                  report_proof(core, memo, report));
     report_gauge(report, "pgregent_backup_failing",
@@ -308,6 +308,16 @@ void backups_report(const struct backups *backups, const struct core *core, stru
         report_policy(backups, core, policy, report);
     } else {
         report_member(report, "backups", json_null());
+    }
+    if (backups_are_orphaned(backups, core)) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "backups_not_set_up",
+                    .message = "WAL is archived to a backup repository, but no backups are taken",
+                    .detail = "The schedule is lost when a cluster is adopted anew.",
+                    .hint = PHRASE("Run \"pgregent backup setup %s\", with your options for the schedule.",
+                                   core->cluster)));
+        report_gauge(report, "pgregent_backup_stale", STALE_HELP, NULL, 1);
     }
     if (restore != NULL) {
         report_state(core, restore, runner_waits_for(&backups->restore, core), report);
