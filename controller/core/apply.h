@@ -5,6 +5,8 @@
 
 #include "controller/core/internal.h"
 
+#define DUTY_WHY_RESTORED "the cluster was restored from a backup"
+
 /* --- record_nodes.c */
 
 bool record_has_node(const struct record *record, uint32_t node);

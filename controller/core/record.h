@@ -2,7 +2,7 @@
  *
  * Every controller holds the same record: it is the sum of the committed entries. record_apply() is pure and
  * total. An entry was decided on one version of the record and is passed over on any other, so an entry of a
- * deposed leader that commits late cannot act on a state its author never saw. Rules R1–R16:
+ * deposed leader that commits late cannot act on a state its author never saw. Rules R1–R17:
  * docs/protocol.md. */
 #ifndef CORE_RECORD_H
 #define CORE_RECORD_H
@@ -80,8 +80,7 @@ struct node {
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
     uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
     bool may_discard;        /* An operator has asked for its duty, so `on_loss: hold` does not apply. */
-    uint32_t
-        restored_epoch; /* Its data is from before the restore of this epoch, and is kept (R17); 0: no. */
+    uint32_t restored_epoch; /* Of the restore that its data predates, which is kept (R17); 0: none. */
 };
 
 struct frozen {
@@ -133,7 +132,7 @@ struct recovery {
     bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
     bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
     bool skips_checkpoint; /* The old primary is halted without one, and then needs crash recovery. */
-    bool restores;         /* A forced failover to a node that holds a restored backup (R17). */
+    bool restores;         /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
 };
 
 struct hook_result {
@@ -247,7 +246,7 @@ struct entry {
     enum duty duty;
     struct position position;
     uint32_t parent; /* Timeline. */
-    uint64_t system_identifier;
+    uint64_t system_identifier; /* Also with recovery.restores. */
     uint64_t duration_ms;
     uint64_t first_rule_number; /* Of the timeline that is adopted. */
     struct rule rule;

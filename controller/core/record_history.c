@@ -56,15 +56,17 @@ static nodeset remove_last_timeline(struct record *record)
 
 void history_truncate(struct record *record, uint32_t last)
 {
+    const char *why = last != 0 ? "it is on a timeline that was abandoned"
+                      : record->recovery.restores
+                          ? DUTY_WHY_RESTORED
+                          : "a node with an unknown timeline history was chosen as the primary";
     nodeset stranded = last == 0 ? ~(nodeset)0 : 0;
     while (record_knows(record, last + 1) && !MUTANT("r10-not-truncated")) {
         stranded |= remove_last_timeline(record);
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if ((stranded & NODE_BIT(i)) != 0 && record_has_node(record, i) && i != record->recovery.candidate) {
-            record_set_duty(record, &record->nodes[i], DUTY_RECLONE,
-                            last == 0 ? "a node with an unknown timeline history was chosen as the primary"
-                                      : "it is on a timeline that was abandoned");
+            record_set_duty(record, &record->nodes[i], DUTY_RECLONE, why);
         }
     }
 }

@@ -83,7 +83,8 @@ void record_free_slots(struct record *record)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node *node = &record->nodes[i];
         if (node->leaving && (named & NODE_BIT(i)) == 0 && !record_is_recovering(record)) {
-            struct node left = {.duty = node->duty, .duty_epoch = node->duty_epoch};
+            struct node left = {
+                .duty = node->duty, .duty_epoch = node->duty_epoch, .restored_epoch = node->restored_epoch};
             (void)memcpy(left.former, node->spec.name, NAME_SIZE);
             (void)memcpy(left.duty_why, node->duty_why, TEXT_SIZE);
             *node = left;

@@ -34,29 +34,41 @@ static void new_epoch(struct record *record, const struct entry *entry)
     enter(record, STEP_BEGUN, entry);
 }
 
-/* R17: no node, stamp or position from before counts any more, and nothing but force chooses the next primary. */
+/* R17: no node counts any more, and only force chooses the next primary. The history stays until that choice, because
+ * a standby whose stamp is refused cannot be frozen (R10). */
 static void begin_restore(struct record *record, const struct entry *entry)
 {
-    record->recovery.restores = true;
-    record->recovery.timeline = 0;
-    record->recovery.kept_lsn = 0;
-    (void)memcpy(record->recovery.cause, entry->recovery.cause, TEXT_SIZE);
+    struct recovery *recovery = &record->recovery;
+    recovery->restores = true;
+    recovery->restarts = false;
+    recovery->timeline = 0;
+    (void)memcpy(recovery->cause, entry->recovery.cause, TEXT_SIZE);
     record->system_identifier = entry->system_identifier;
     record->paused = false;
-    record->needs_force = true;
-    record->chosen_rule_number = record->rule_number;
-    history_truncate(record, 0);
+    record->needs_force |= !MUTANT("r17-old-candidate-returns");
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node *node = &record->nodes[i];
-        if (record_has_node(record, i)) {
-            const bool is_restored = i == record->recovery.wanted;
-            record_set_duty(record, node, DUTY_RECLONE,
-                            is_restored ? "it holds the restored data, and is not the primary yet"
-                                        : "the cluster was restored from a backup");
-            node->may_discard = true;
-            node->restored_epoch = is_restored ? 0 : record->epoch;
+        if (!record_has_node(record, i) || MUTANT("r17-no-quarantine")) {
+            continue;
+        }
+        const bool is_restored = i == recovery->wanted;
+        record_set_duty(record, node, DUTY_RECLONE,
+                        is_restored ? "it holds the restored data, and is not the primary yet"
+                                    : DUTY_WHY_RESTORED);
+        node->may_discard = true;
+        node->restored_epoch = is_restored ? 0 : record->epoch;
+        if (is_restored && !MUTANT("r17-same-timeline")) { /* Its new timeline may have that number. */
+            node->promoted_epoch = 0;
         }
     }
+}
+
+/* Does the restore go on in the new epoch? Only an operator who names another node gives it up (R17). */
+static bool keeps_restoring(const struct record *record, const struct entry *entry)
+{
+    return record_is_restoring(record) && !entry->recovery.restores &&
+           (!entry->recovery.accept_loss || entry->node == record->recovery.wanted) &&
+           !MUTANT("r17-restore-forgotten");
 }
 
 bool apply_begin(struct record *record, const struct entry *entry)
@@ -104,13 +116,12 @@ bool apply_again(struct record *record, const struct entry *entry)
         return false;
     }
     empty_candidate_rule(record);
-    if (record_is_restoring(record) &&
-        !entry->recovery.accept_loss) { /* There is no other candidate (R17). */
+    if (keeps_restoring(record, entry)) {
         (void)snprintf(record->recovery.again, TEXT_SIZE, "%s", entry->text);
         new_epoch(record, entry);
         return true;
     }
-    record->recovery.restores &= !record_is_restoring(record); /* An operator gives the restore up. */
+    record->recovery.restores &= !record_is_restoring(record);
     record->recovery.wanted = entry->node;
     record->recovery.rolled_back = entry->flag;
     record->recovery.restarts &= record->recovery.attempts > 1 || entry->recovery.restarts;
@@ -176,6 +187,9 @@ bool apply_chosen(struct record *record, const struct entry *entry)
     rules_append(record, &entry->rule);
     /* A forced choice seals at its promotion. Until then the removed timelines may hold acknowledged commits (R14). */
     record->needs_force |= record->recovery.accept_loss && record_knows(record, entry->position.timeline + 1);
+    /* Once the restored timeline is recorded, a node with an unknown position may hold the old data (R17). */
+    record->recovery.restores &=
+        record_is_restoring(record) || entry->position.timeline != 0 || MUTANT("r17-old-data-passes");
     history_truncate(record, entry->position.timeline);
     record->chosen_at = entry->position;
     record->chosen_rule_number = entry->rule.number;
@@ -272,6 +286,7 @@ static void settle(struct record *record, const struct entry *entry)
     }
     /* From here on the flag states the outcome: a rollback can end on another node, and a later attempt on the old one. */
     record->recovery.rolled_back = record->recovery.kind == RECOVERY_SWITCHOVER &&
+                                   !record->recovery.restores &&
                                    record->recovery.candidate == record->recovery.old_primary;
     if (schedule_is_pending(&record->schedule) && record->recovery.candidate != record->primary) {
         (void)snprintf(record->schedule.failure, TEXT_SIZE, "%s became the primary in the meantime",

@@ -9,6 +9,7 @@
  * its entry is committed; one at a time. Nothing is changed by a request that is refused. */
 
 enum { REQUEST_DEADLINE_MS = 60000 /* A checkpoint of a busy server. */ };
+enum { RESTORE_FORMAT = 4 };
 
 static bool refuse_for(struct commands *out, const struct request *request, struct problem why)
 {
@@ -26,6 +27,7 @@ static bool spec_is_barred(const struct record *record, const struct spec *spec,
     bool is_moving = record_is_unsettled(record);
     unsigned n_slots = spec->n_nodes;
     nodeset named = primary == NO_NODE ? 0 : NODE_BIT(primary);
+    named |= record_is_restoring(record) ? NODE_BIT(record->recovery.wanted) : 0;
     for (unsigned i = 0; i < record->n_rules; i++) {
         named |= rule_members(&record->rules[i]);
     }
@@ -117,6 +119,13 @@ static bool check_forced(struct core *core, struct commands *out, const struct r
                          uint32_t wanted)
 {
     char loss[TEXT_SIZE];
+    if (wanted == NO_NODE && record_is_restoring(&core->record)) { /* All nodes are in quarantine (R17). */
+        const char *name = view_name(core, core->record.recovery.wanted);
+        return refuse(out, request, .code = "recovery_running", .subject = name,
+                      .message = PHRASE("a restore is in progress, and only %s has the restored data", name),
+                      .hint =
+                          PHRASE("Start %s. To return to the old data, name another node with --to.", name));
+    }
     /* A former primary or candidate may be all that is left. */
     bool is_possible = (view_standbys(core) & ~view_delayed(core)) != 0 || wanted != NO_NODE;
     for (uint32_t i = 0; record_is_unsettled(&core->record) && i < NODES_MAX; i++) {
@@ -299,11 +308,21 @@ static bool check_move(struct core *core, struct commands *out, const struct req
  * repeated cannot discard what the restored cluster has acknowledged (R17). */
 static bool check_restore(struct core *core, struct commands *out, const struct request *request)
 {
-    if (!core->record.paused || request->committed_epoch != core->record.committed_epoch) {
+    if (request->kind != REQUEST_FAILOVER || !request->flag) {
+        return refuse(out, request, .code = "request_invalid",
+                      .message = "a restore has to be a forced failover");
+    }
+    if (core->format < RESTORE_FORMAT) {
+        return refuse(out, request, .code = "upgrade_incomplete",
+                      .message = "a restore is not supported by every controller",
+                      .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");
+    }
+    if ((!core->record.paused && !MUTANT("r17-repeated")) ||
+        request->committed_epoch != core->record.committed_epoch) {
         return refuse(out, request, .code = "state_changed",
                       .message = "the cluster is no longer paused for this restore");
     }
-    return record_find(&core->record, request->node) != NO_NODE ||
+    return view_exists(core, record_find(&core->record, request->node)) ||
            refuse_unknown_node(core, out, request, request->node);
 }
 

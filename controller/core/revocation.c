@@ -138,6 +138,7 @@ static bool is_fenced(const struct core *core)
 {
     const struct task *fence = &core->hooks[HOOK_FENCE];
     return !core->fence_required || recovery_is_planned(core) ||
+           is_restored(core, core->record.recovery.old_primary) ||
            (fence->state == TASK_DONE && fence->key == core->record.recovery.epoch);
 }
 
@@ -244,12 +245,12 @@ static bool revoke(struct core *core, struct commands *out)
     if (!may_freeze(core)) {
         return false; /* Row 312 or 314 has said why. */
     }
-    if (record_is_restoring(&core->record)) { /* Row 335 chooses it. */
-        const char *name = view_name(core, recovery->wanted);
-        return wait_because(core, .code = "recovery_running", .subject = name,
-                            .message = PHRASE("waiting for %s, which holds the restored data", name));
+    /* A restore needs no standby. It freezes those that answer only to silence the old primary (R17). */
+    const bool is_restoring = record_is_restoring(&core->record);
+    if (is_restoring) {
+        missing &= waited_ms < FREEZE_TRIED_MS ? ~NODE_BIT(recovery->wanted) : 0;
     }
-    if (frozen == 0 && !recovery_is_going_back(core)) {
+    if (frozen == 0 && !recovery_is_going_back(core) && !is_restoring) {
         return wait_for_revocation(core, missing);
     }
     if (recovery_is_going_back(core)) {

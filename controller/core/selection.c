@@ -9,8 +9,6 @@ enum {
     WAY_BACK_AFTER_MS = 3000,
     /* The same while its fault persists. A primary that half works is still better than none. */
     WAY_BACK_TO_FAULT_MS = 15000,
-    /* The same for a restored node: the standbys that answer are frozen by then (R17). */
-    RESTORE_AFTER_MS = 500,
     /* How long clients wait for a fetch that only keeps the primary in its site. */
     LOCAL_FETCH_MS = 5000,
 };
@@ -70,12 +68,10 @@ static bool was_rejected(const struct node *node)
 static bool go_back(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
-    const bool is_restoring = record_is_restoring(&core->record);
-    const uint64_t after_ms = is_restoring ? RESTORE_AFTER_MS
-                              : view_is_up(core, recovery->old_primary) && recovery_can_leave_primary(core)
+    const uint64_t after_ms = view_is_up(core, recovery->old_primary) && recovery_can_leave_primary(core)
                                   ? WAY_BACK_TO_FAULT_MS
                                   : WAY_BACK_AFTER_MS;
-    if (recovery_is_planned(core) ||
+    if (recovery_is_planned(core) || record_is_restoring(&core->record) ||
         (!recovery->rolled_back && core->now_ms - core->epoch_since_ms < after_ms)) {
         return false;
     }
@@ -115,7 +111,7 @@ static bool go_back(struct core *core, struct commands *out)
         }
     }
     /* It was halted, or a hook has stopped it, and it has to be there to go on. */
-    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) && !is_restoring &&
+    if ((recovery->kind == RECOVERY_SWITCHOVER || may_be_cut_off(core)) &&
         view_is_dead(core, recovery->old_primary)) {
         struct command *command;
         struct task *last = &core->tasks[COMMAND_LIFT][recovery->old_primary];
@@ -200,9 +196,37 @@ static bool wait_for_holder(struct core *core, nodeset ready)
                 .hint = recovery_hint(core, last, missing, hint, sizeof hint)));
 }
 
+/* R17: it was started out of recovery. If it is a standby now, its files may have been replaced again. */
+static bool choose_restored(struct core *core, struct commands *out)
+{
+    const uint32_t node = recovery_of(core)->wanted;
+    const char *name = view_name(core, node);
+    const struct observation *seen =
+        view_is_up(core, node) ? view_after(core, node, core->epoch_since_ms) : NULL;
+    if (seen != NULL && !seen->in_recovery) {
+        return choose(core, out, node, seen);
+    }
+    if (seen == NULL && core->now_ms - core->epoch_since_ms < view_stale_after_ms(core)) {
+        return wait_because(core, .code = "recovery_running", .subject = name,
+                            .message = PHRASE("waiting for %s, which holds the restored data", name));
+    }
+    return reason_block(
+        core, RECOVERY_FAILOVER, "restore is blocked: ",
+        PROBLEM(.code = "no_candidate", .subject = name,
+                .message = PHRASE("%s, which was given the restored data, %s", name,
+                                  seen == NULL ? "does not answer" : "has become a standby"),
+                .hint = PHRASE("%s. To return to the old data instead, run \"pgregent failover %s "
+                               "--accept-data-loss --to NODE\".",
+                               seen == NULL ? PHRASE("Start %s, or restore again", name) : "Restore again",
+                               core->cluster)));
+}
+
 static bool choose_best_heard(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
+    if (record_is_restoring(record)) {
+        return choose_restored(core, out);
+    }
     nodeset ready = record_frozen_since(record, record->recovery.epoch - 1) & view_standbys(core);
     uint32_t wanted = record->recovery.wanted;
     /* Who accepts a loss may name any standby, also one that nobody would choose: it may be all there is (R14). */
