@@ -23,6 +23,7 @@ BOUNDS = {
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
     "sites": {"numbers": 5, "writes": 2, "changes": 1, "sites": 1},
+    "restore": {"numbers": 5, "writes": 3, "restore": 1},
     "takeover": {"nodes": 4, "numbers": 3, "writes": 2},
     "takeover-never": {"nodes": 3, "numbers": 3, "writes": 3, "never": 1},
     "takeover-late": {"nodes": 3, "numbers": 3, "writes": 2, "late": 1},

@@ -210,6 +210,18 @@ MUTANTS = [
            run="build/mutants/tests/unit/test_core_takeover"),
     Mutant("r16-timeline-kept", "a takeover keeps the timeline of an unfinished failover",
            run="build/mutants/tests/unit/test_core_takeover"),
+    Mutant("r17-repeated", "a restore is recorded although the cluster is not paused",
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_core_restore"),
+    Mutant("r17-restore-forgotten", "a new epoch gives the restore up",
+           run="build/mutants/tests/unit/test_core_restore"),
+    Mutant("r17-old-candidate-returns", "a candidate from before a restore can be chosen without force",
+           run="build/mutants/tests/unit/test_core_restore"),
+    Mutant("r17-same-timeline", "the restored copy passes for a timeline that its node began before",
+           run="build/mutants/tests/unit/test_core_restore"),
+    Mutant("r17-old-data-passes", "a forced return to the old data counts as a finished restore",
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_core_restore"),
+    Mutant("r17-no-quarantine", "a restore quarantines no node", model="R17_QUARANTINE",
+           simulator=True, kept=True, run="build/mutants/tests/unit/test_core_restore"),
 ]
 
 

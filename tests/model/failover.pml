@@ -34,11 +34,12 @@
 #define R13_REMOTE_FIRST   24 /* sites: a candidate's list names a standby in its own site */
 #define R13_NO_FALLBACK    25 /* sites: a standby in the primary's site enters the list */
 #define R8_GRANT           26 /* delegate: a late delegate logs in anew */
+#define R17_QUARANTINE     27 /* restore: a node from before a restore can be chosen */
 
 c_decl {
 \#include <stdlib.h>
     static int option(const char *name) { return getenv(name) ? atoi(getenv(name)) : 0; }
-    static int without, numbers, writes, late, changes, partial, forced, sites, delegate;
+    static int without, numbers, writes, late, changes, partial, forced, sites, delegate, restore;
 }
 #define WITH(rule)   c_expr { without != rule }
 #define OPTION(name) c_expr { name }
@@ -87,6 +88,7 @@ byte owns[N];         /* The timeline of the history that it began, until it is 
 byte known;           /* The candidate's known position. */
 bit needs_force;      /* R14: a forced choice has removed a timeline, and no forced promotion has followed. */
 byte price;           /* R14: primaries whose rules the choice left unblocked; NOBODY: it only passed over a witness. */
+byte restored;        /* R17: the node, plus one, whose restored timeline is not in the history yet. */
 bit promoted[N], quarantined[N], unrevoked[N];
 
 /* A command that is on its way. */
@@ -211,6 +213,14 @@ proctype Node(byte me) {
     /* A failover begins; or begins again, because the candidate is suspected as well (R7). */
     :: d_step { (step != BEGUN || frozen[me] == epoch) && number < OPTION(numbers) ->
         number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0; known = 0 }
+    /* R17: a node gets a promoted copy that lacks the last commit. Nothing is decided between that and the entry. */
+    :: d_step { OPTION(restore) && number + 1 < OPTION(numbers) -> claim(me); stamp[me] = number; place[me] = number;
+        number++; epoch = number; step = BEGUN; leads = 0; wanted = 0; rule = 0; marker = 0; price = 0; known = 0;
+        wal[me] = HEAD(acked, LENGTH(acked) - (LENGTH(acked) > 1)); ADD(wal[me], epoch);
+        primary[me] = true; upstream[me] = NONE; name[me] = 0; list[me] = NOBODY; told[me] = false; lax[me] = false;
+        restored = me + 1; promoted[me] = false; owns[me] = 0;
+        for (i : 0 .. N - 1) { quarantined[i] = quarantined[i] || WITH(R17_QUARANTINE) }
+        needs_force = needs_force || WITH(R17_QUARANTINE); i = 0 }
     /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards. */
     :: d_step { TO_FREEZE -> claim(me); told[me] = true; stamp[me] = (step == BEGUN -> epoch : rule) }
     :: d_step { OPTION(delegate) && SENDS && TO_FREEZE -> send(FREEZE, me, 0, epoch, rule);
@@ -221,7 +231,8 @@ proctype Node(byte me) {
         :: else -> heard[me] = 0; quarantined[me] = true fi }
     /* R5: choose a frozen standby; or R6: a primary that is there; or R14: whom an operator wants. */
     :: d_step { step == BEGUN && number < OPTION(numbers) && LENGTH(wal[me]) < 5 &&
-                (primary[me] -> promoted[me] || !quarantined[me] : frozen[me] == epoch && !quarantined[me]) ->
+                (primary[me] -> promoted[me] || !quarantined[me] || restored == me + 1 :
+                                frozen[me] == epoch && !quarantined[me]) ->
         whole = !primary[me] || owns[me] == TIMELINE(wal[me]);
         known = (primary[me] && whole -> TIMELINE(wal[me]) * 8 + 7 : (whole || promoted[me] -> heard[me] : 0));
         refused = !known || needs_force;
@@ -230,7 +241,7 @@ proctype Node(byte me) {
                 free = free | BIT(i / N) :: else fi;
             refused = refused || LACKS(i / N, i % N)
         }
-        if :: !refused && free == 0 || OPTION(forced) ->
+        if :: !refused && free == 0 || OPTION(forced) || restored == me + 1 ->
             number++; rule = number; leads = me; step = CHOSEN; price = free | refused * NOBODY;
             known = (price && !whole -> 0 : known); needs_force = needs_force || price && known / 8 < last;
             for (i : 0 .. N - 1) {
@@ -250,6 +261,8 @@ proctype Node(byte me) {
     :: d_step { me == leads && step == CHOSEN && (stamp[me] == rule || !WITH(R13_LIST_FIRST)) ->
         do :: price && !HAS_ACKED(me) -> acked = HEAD(acked, LENGTH(acked) - 1) :: else -> break od; /* R14 */
         assert(HAS_ACKED(me)); /* I6 */
+        assert(!restored || restored == me + 1); /* R17. From now on I6 also rules out the old data. */
+        acked = (restored -> wal[me] : acked);
         if :: price -> seal_rules(); needs_force = false :: else fi;
         for (i : 0 .. N - 1) {
             unrevoked[i] = i != me && (unrevoked[i] || (price & BIT(i)) && WITH(R14_UNREVOKED));
@@ -258,6 +271,7 @@ proctype Node(byte me) {
         step = PROMOTING; promoted[me] = true; price = 0; known = 0; i = 0 }
     COMMAND(PROMOTE, 0, me == leads && step == PROMOTING && !primary[me]) /* R1: and not before it is recorded. */
     :: d_step { me == leads && step == PROMOTING && primary[me] -> step = PROMOTED; marker = LENGTH(wal[me]); enforce(); /* R9 */
+        restored = 0;
         if :: owns[me] != TIMELINE(wal[me]) -> /* R10: its timeline is appended. */
             if :: TIMELINE(wal[me]) != last + 1 && WITH(R10_TRUNCATE) -> truncate(0) :: else fi;
             last = TIMELINE(wal[me]); first = (first -> first : last); owns[me] = last; i = 0;
@@ -295,7 +309,7 @@ init {
     d_step {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
             late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced");
-            sites = option("sites"); delegate = option("delegate"); };
+            sites = option("sites"); delegate = option("delegate"); restore = option("restore"); };
         wanted = (OPTION(sites) -> BIT(2) : wanted);
         /* R15: what the first primary waits for is not known until our first rule is proven. */
         primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; owns[0] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)

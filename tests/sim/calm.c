@@ -92,6 +92,7 @@ static void tidy_up(struct world *world)
 static void look_around(struct world *world, bool probes)
 {
     raft_replace_leader(world);
+    (void)(probes && restore_go_on(world));
     for (unsigned i = 0; probes && i < CONTROLLERS * world->options.servers; i++) {
         (void)probe_node(world, i % CONTROLLERS, i / CONTROLLERS);
         (void)agent_talk(world, i % CONTROLLERS, i / CONTROLLERS);
@@ -419,6 +420,9 @@ static const char *unrest(const struct world *world)
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
     }
+    if (world->restore.phase != RESTORE_NONE) {
+        return "a restore is open";
+    }
     if (record->restart.phase != RESTART_NONE) {
         return "a rolling restart is open";
     }
@@ -492,7 +496,8 @@ void calm_heal(struct world *world)
     const unsigned standby = world->truth.primary == 0 ? 1 : 0;
     unsigned lost = NOBODY;
     if (world->options.gone == GONE_STANDBY && world_can_lose(world, 1) && world->truth.adopted &&
-        !world->was_deceived && !is_changed_by_hand(world) && !operator_lets_go(world)) {
+        !world->was_deceived && !is_changed_by_hand(world) && !operator_lets_go(world) &&
+        world->restore.phase == RESTORE_NONE) {
         lost = world->raft.leader == 0 ? 1 : 0;
         (void)controller_stop(world, lost);
         world->gone = NODE_BIT(standby);

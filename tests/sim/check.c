@@ -116,6 +116,7 @@ void check_follow(struct world *world, const struct run *run)
     if (from->replaced > run->number) {
         return; /* That has other files by now, which get no list with a name of the command's epoch. */
     }
+    restore_check_follow(world, run);
     if (server->replayed > from->disk.len ||
         memcmp(server->disk.wal, from->disk.wal, server->replayed * sizeof server->disk.wal[0]) != 0) {
         check_failed(world, "I7: pg%u has diverged from pg%u and is given a name there", at + 1,
@@ -159,8 +160,8 @@ void check_proposal(struct world *world, unsigned by, const struct entry *entry)
 static void check_copies(struct world *world)
 {
     const struct record *record = &world->truth;
-    bool is_safe =
-        !record->adopted || record_is_unsettled(record) || world->options.hands != 0 || world->ledger.n == 0;
+    bool is_safe = !record->adopted || record_is_unsettled(record) || world->options.hands != 0 ||
+                   world->lacks_copy || world->ledger.n == 0;
     for (const struct rule *rule = record->rules; !is_safe && rule < record->rules + record->n_rules;
          rule++) {
         unsigned holders = 0;
@@ -281,7 +282,7 @@ static void check_choices(struct world *world)
     const struct record *record = &world->truth;
     bool is_choosing = record_is_unsettled(record) && record->recovery.step < STEP_CHOSEN;
     for (unsigned at = 0; is_choosing && at < world->options.servers; at++) {
-        if (!may_be_chosen(world, at)) {
+        if (!may_be_chosen(world, at) || restore_is_unrecorded(world, at)) { /* Paused until then (R17). */
             continue;
         }
         const struct server *server = &world->servers[at];
@@ -331,6 +332,7 @@ void check_entry(struct world *world, const struct entry *entry)
     }
     check_history(world);
     site_check_entry(world, entry);
+    restore_check_entry(world, entry);
     if (entry->kind == ENTRY_ADOPT) {
         world->pooler.server = (uint8_t)entry->node;
         world->pooler.paused = false;
@@ -344,6 +346,7 @@ void check_entry(struct world *world, const struct entry *entry)
     /* I8: whoever takes its place does so after it was cut off, where that is required. */
     bool is_planned = recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1;
     if (entry->kind == ENTRY_REVOKED && world->options.fence != 0 && !is_planned &&
+        !(record_is_restoring(record) && recovery->wanted == recovery->old_primary) &&
         world->served[HOOK_FENCE] != recovery->epoch) {
         check_failed(world, "I8: no fence hook has ended well in epoch %u", recovery->epoch);
     }

@@ -150,7 +150,7 @@ void controller_restore(struct world *world, unsigned at, const struct record *f
     const struct event members = {.kind = EVENT_MEMBERS,
                                   .n_controllers = CONTROLLERS,
                                   .controllers = {1, 2, 3},
-                                  .format = world->options.format};
+                                  .format = world->options.restores != 0 ? 4 : world->options.format};
     static struct record record; /* It may be this core's. */
     struct core *core = &world->controllers[at].core;
     if (from != NULL) {

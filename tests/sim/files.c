@@ -26,6 +26,11 @@ static void put_in_place(struct world *world, unsigned at, const struct files *f
     server->fenced = 0;
 }
 
+void files_swap(struct world *world, unsigned at, const struct files *files)
+{
+    put_in_place(world, at, files, sizeof *files);
+}
+
 /* --- Hooks. */
 
 void files_clone(struct world *world, unsigned at, unsigned from)
@@ -110,8 +115,8 @@ int files_rewind(struct world *world, unsigned at, unsigned from)
 static bool may_lose(const struct world *world, unsigned at)
 {
     return world->truth.adopted && !record_is_recovering(&world->truth) && at != world->truth.primary &&
-           world->truth.nodes[at].duty != DUTY_RECLONE && !world->servers[at].paused &&
-           !command_is_on_host(world, at, NULL);
+           world->restore.phase == RESTORE_NONE && world->truth.nodes[at].duty != DUTY_RECLONE &&
+           !world->servers[at].paused && !command_is_on_host(world, at, NULL);
 }
 
 /* Nobody puts back what was taken from a server that needed a clone (docs/operations.md). */

@@ -89,8 +89,9 @@ static bool recover_by_hand(struct world *world)
     unsigned at = world->truth.primary % SERVERS_MAX;
     struct server *server = &world->servers[at];
     if (!world->truth.adopted || record_is_unsettled(&world->truth) || server->disk.standby_file ||
-        server->paused || server->stopped || server->held || server->storage != STORAGE_GOOD ||
-        server->disk.history.n >= PARTS_MAX / 2 || server->disk.len > WAL_MAX / 2) {
+        world->restore.phase >= RESTORE_SWAPPED || server->paused || server->stopped || server->held ||
+        server->storage != STORAGE_GOOD || server->disk.history.n >= PARTS_MAX / 2 ||
+        server->disk.len > WAL_MAX / 2) {
         return false;
     }
     (void)postgres_stop(world, at);
@@ -164,6 +165,7 @@ static const struct move {
     };
     enum { EITHER, MODEL, ENGINES } log; /* Who keeps it in the worlds that have this move. */
     unsigned in_leaps; /* Its weight at that pace; 0: it is rare there, or part of a leap. */
+    bool restores;     /* Only in worlds with that option. */
 } moves[] = {
     {"tick", SYSTEM, 16, {NOTHING}, .happen = controllers_tick},
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
@@ -252,6 +254,9 @@ static const struct move {
     {"cancel", OPERATOR, 1, {SERVER}, .to = postgres_cancel},
     {"empty-list", OPERATOR, 1, {SERVER}, .to = empty_list},
     {"force", OPERATOR, 2, {SERVER}, .to = force, .in_leaps = 12},
+    {"restore-to", OPERATOR, 6, {SERVER, NUMBER}, .between = restore_begin, .in_leaps = 20, .restores = true},
+    {"restore-on", SYSTEM, 12, {NOTHING}, .happen = restore_go_on, .in_leaps = 30, .restores = true},
+    {"restore-cancel", OPERATOR, 2, {NOTHING}, .happen = restore_cancel, .in_leaps = 4, .restores = true},
 };
 enum { MOVES = sizeof moves / sizeof moves[0] };
 _Static_assert(sizeof moves / sizeof moves[0] <= MOVES_MAX, "struct marks has a place for each");
@@ -264,7 +269,7 @@ const char *move_name(unsigned move)
 static bool is_of_world(const struct move *move, const struct options *options)
 {
     return move->log != (options->engines != 0 ? MODEL : ENGINES) &&
-           (move->domains[0] != SITE || options->sites != 0);
+           (move->domains[0] != SITE || options->sites != 0) && (!move->restores || options->restores != 0);
 }
 
 bool move_make(struct world *world, const struct choice *choice)

@@ -150,8 +150,9 @@ static bool send(struct world *world, struct request *request)
     request->id = ++world->last_request;
     (void)snprintf(request->cluster, sizeof request->cluster, "main");
     (void)snprintf(request->operator_name, sizeof request->operator_name, "sim");
-    request->kept_lsn =
-        request->kind == REQUEST_FAILOVER && request->flag ? agree_to_price(world, leader, request) : 0;
+    const bool has_price =
+        request->kind == REQUEST_FAILOVER && request->flag && request->restored_identifier == 0;
+    request->kept_lsn = has_price ? agree_to_price(world, leader, request) : 0;
     controller_step(world, leader, &(struct event){.kind = EVENT_REQUEST, .request = request});
     return true;
 }
@@ -203,7 +204,7 @@ static void fill_maintenance(const struct world *world, unsigned node, struct re
 bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bool flag)
 {
     static struct request request;
-    if (kind == REQUEST_FORGET && !is_to_be_let_go(world, flag)) {
+    if (restore_bars(world, kind) || (kind == REQUEST_FORGET && !is_to_be_let_go(world, flag))) {
         return false;
     }
     request.kind = kind;
@@ -222,6 +223,21 @@ bool operator_ask(struct world *world, enum request_kind kind, unsigned node, bo
         bool leaves = node < world->options.servers && world->truth.adopted && operator_has(world, node);
         fill_spec(&world->wanted, leaves ? node : NOBODY, &request.spec);
     }
+    return send(world, &request);
+}
+
+bool operator_pause(struct world *world)
+{
+    static struct request request = {.kind = REQUEST_PAUSE, .text = "restore"};
+    return send(world, &request);
+}
+
+bool operator_restore(struct world *world, unsigned node)
+{
+    static struct request request = {
+        .kind = REQUEST_FAILOVER, .flag = true, .restored_identifier = SYSTEM_IDENTIFIER, .text = "restore"};
+    request.committed_epoch = world->truth.committed_epoch;
+    (void)snprintf(request.node, sizeof request.node, "pg%u", node + 1);
     return send(world, &request);
 }
 

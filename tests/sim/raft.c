@@ -103,8 +103,8 @@ static void let_go(struct record *record)
 bool raft_convert(struct world *world)
 {
     struct raft *raft = &world->raft;
-    if (world->was_converted || !world->truth.adopted || raft->leader == NOBODY ||
-        raft->n > raft->committed || raft->n_proposed == LOG_MAX) {
+    if (world->was_converted || world->options.restores != 0 || !world->truth.adopted ||
+        raft->leader == NOBODY || raft->n > raft->committed || raft->n_proposed == LOG_MAX) {
         return false;
     }
     struct log_entry *next = &raft->proposed[raft->n_proposed++];

@@ -27,6 +27,7 @@ enum { LAYOUT_TRIES = 16 };
     X(north)                                                                                                 \
     X(other)                                                                                                 \
     X(format)                                                                                                \
+    X(restores)                                                                                              \
     X(dirty)                                                                                                 \
     X(moved)                                                                                                 \
     X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands) X(agents)
@@ -113,6 +114,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->hold = options->agents != 0 && random_below(random, 4) == 0;
     uint64_t aside = ~*random; /* So that the seed's other draws are the same in both formats. */
     options->format = random_below(&aside, 4) == 0 ? 2 : 3;
+    options->restores = options->format == 3 && random_below(&aside, 6) == 0;
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */

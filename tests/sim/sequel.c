@@ -56,6 +56,7 @@ static bool is_failover_promised(const struct world *world)
                        (world->options.fate == FATE_DEAF || world->options.fate == FATE_HUNG);
     return !may_degrade && leader->leads && leader->record.version == world->truth.version &&
            leader->proposal_id == 0 && leader->waiting.id == 0 && operator_is_heard(world) &&
+           world->restore.phase == RESTORE_NONE &&
            !check_is_by_hand(&world->servers[world->truth.primary % SERVERS_MAX]) &&
            core_failover_ready(leader, why, sizeof why);
 }

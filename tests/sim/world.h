@@ -35,7 +35,7 @@ enum {
     LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
-    MOVES_MAX = 88,
+    MOVES_MAX = 96,
 };
 
 #define SYSTEM_IDENTIFIER 7300000000000000001ULL
@@ -83,6 +83,7 @@ struct options {
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
+    uint32_t restores;  /* The whole cluster is restored from a backup (restore.c). It has format 4 then. */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L5 are asked for. */
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
@@ -166,6 +167,7 @@ struct files { /* A data directory, as far as it matters. */
     uint32_t newest_timeline; /* The highest number it has heard of, */
     unsigned newest_begin;    /* and where that begins. */
     uint64_t identifier;
+    uint32_t era;                 /* The restore of the cluster that they descend from; 0: none. */
     uint32_t checkpoint_timeline; /* In pg_control: behind after a promotion, and what pg_rewind goes by. */
     bool standby_file;            /* standby.signal */
     bool unchecked;               /* Somebody made it a standby, without a rewind, and nobody looked since. */
@@ -363,6 +365,14 @@ struct ledger {
     uint32_t timeline;
 };
 
+/* A restore of the whole cluster, until it is in the record. */
+struct restore {
+    enum { RESTORE_NONE, RESTORE_PAUSING, RESTORE_SWAPPED, RESTORE_CANCELLED } phase;
+    uint8_t server;
+    uint32_t epoch; /* In which that got the copy. */
+    struct files copy;
+};
+
 struct world {
     struct options options;
     struct options wanted; /* As operators see it by now. */
@@ -394,6 +404,10 @@ struct world {
     uint64_t
         settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
     uint64_t lenient_rule_number; /* The last one given out while the policy allowed local standbys. */
+    struct restore restore;
+    uint32_t era;            /* Of the files that the record stands for, */
+    uint32_t era_epoch;      /* and since when. */
+    bool lacks_copy;         /* A restore that is not in the record has replaced a server's files. */
     nodeset distrusted;      /* By the last survey, for their stamps. */
     nodeset cloned;          /* By hooks, since somebody last cleared this. */
     piece last_piece;
@@ -523,6 +537,8 @@ bool postgres_leads_on(const struct server *upstream, const struct files *standb
 bool postgres_waits_for_another(const struct server *upstream, const struct server *standby);
 
 /* --- files.c */
+/* It is stopped, and gets these in the place of its own, with their configuration. */
+void files_swap(struct world *world, unsigned at, const struct files *files);
 /* An empty cluster. */
 void files_init(struct server *server, unsigned at, uint64_t identifier, piece first);
 /* pg_basebackup, and then to put it in the place of what was there. */
@@ -699,6 +715,23 @@ bool operator_try(struct world *world, unsigned node);
 enum { WISHES = 10 }; /* The last is for worlds with sites. */
 extern const char *const wish_names[WISHES];
 bool operator_specify(struct world *world, unsigned wish, unsigned value);
+
+/* The two requests of a restore: a pause without an end, and the one that puts @node on record (R17). */
+bool operator_pause(struct world *world);
+bool operator_restore(struct world *world, unsigned node);
+
+/* --- restore.c */
+/* Server @at gets a copy of the primary as it was after @quarters of its WAL, beside its files. */
+bool restore_begin(struct world *world, unsigned at, unsigned quarters);
+/* The next step of the leader and the agent. */
+bool restore_go_on(struct world *world);
+bool restore_cancel(struct world *world);
+/* Does a restore in progress keep operators from asking for this? */
+bool restore_bars(const struct world *world, enum request_kind kind);
+/* Does that server have a copy of which the record knows nothing yet? */
+bool restore_is_unrecorded(const struct world *world, unsigned at);
+void restore_check_entry(struct world *world, const struct entry *entry);
+void restore_check_follow(struct world *world, const struct run *run);
 
 /* --- agents.c */
 /* The controller @by and the agent of @at tell each other what they know, and the agent acts on it. */
