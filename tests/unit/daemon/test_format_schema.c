@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "controller/core/core.h"
 #include "controller/core/format1/format1.h"
 #include "controller/core/record.h"
 #include "controller/core/schema.h"
@@ -106,6 +107,14 @@ static void test_format_2_is_as_released(void **state)
     free(text);
 }
 
+static void test_format_3_is_as_released(void **state)
+{
+    (void)state;
+    char *text = describe_format(3);
+    golden_expect("release-0.3.0/schema.txt", text);
+    free(text);
+}
+
 enum colour { RED, GREEN, BLUE };
 static const char *const colour_names[] = {"red", "green", "blue", NULL};
 
@@ -154,13 +163,24 @@ static void test_more_than_four_frontends_need_format_3(void **state)
     assert_string_equal(name, "more than 4 frontends");
 }
 
+static void test_a_restore_needs_format_4(void **state)
+{
+    (void)state;
+    static const struct entry entry = {.kind = ENTRY_BEGIN, .recovery.restores = true};
+    static const struct request request = {.kind = REQUEST_FAILOVER, .restored_identifier = 7};
+    assert_int_equal(fields_format(&entry_schema, &entry, NULL), 4);
+    assert_int_equal(fields_format(&request_schema, &request, NULL), 4);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_format_1_is_as_released),
         cmocka_unit_test(test_format_2_is_as_released),
+        cmocka_unit_test(test_format_3_is_as_released),
         cmocka_unit_test(test_an_object_needs_the_format_of_what_it_uses),
         cmocka_unit_test(test_more_than_four_frontends_need_format_3),
+        cmocka_unit_test(test_a_restore_needs_format_4),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
