@@ -83,7 +83,7 @@ struct options {
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
-    uint32_t restores;  /* The whole cluster is restored from a backup (restore.c). It has format 4 then. */
+    uint32_t restores;  /* The whole cluster is restored from a backup (pitr.c). It has format 4 then. */
     uint32_t rush;      /* Faults begin before the cluster is adopted. */
     uint32_t settle;    /* At the end all faults heal, and L1 – L5 are asked for. */
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
@@ -720,7 +720,7 @@ bool operator_specify(struct world *world, unsigned wish, unsigned value);
 bool operator_pause(struct world *world);
 bool operator_restore(struct world *world, unsigned node);
 
-/* --- restore.c */
+/* --- pitr.c */
 /* Server @at gets a copy of the primary as it was after @quarters of its WAL, beside its files. */
 bool restore_begin(struct world *world, unsigned at, unsigned quarters);
 /* The next step of the leader and the agent. */

@@ -104,6 +104,10 @@ static void test_r17_a_request_needs_the_pause_the_format_and_a_node(void **stat
     submit(w, request);
     expect_refusal(w, "has to be a forced failover");
     request.flag = true;
+    request.kind = REQUEST_SWITCHOVER;
+    submit(w, request);
+    expect_refusal(w, "has to be a forced failover");
+    request.kind = REQUEST_FAILOVER;
     request.committed_epoch = w->core.record.committed_epoch + 1;
     submit(w, request);
     expect_refusal(w, "no longer paused for this restore");
@@ -258,7 +262,11 @@ static void test_r17_a_second_restore_replaces_the_first(void **state)
     record_restore(w, PG2);
     promote(PG2, 1, RESTORED_TIMELINE, 0x80);
     record_restore(w, PG3);
+    COMMIT(.kind = ENTRY_PAUSE);
+    record_restore(w, PG3); /* Also to the same node, before it is chosen. */
+    assert_false(w->core.record.paused);
     assert_int_equal(quarantined(), ALL_NODES);
+    assert_int_not_equal(w->core.record.nodes[PG2].promoted_epoch, 0);
     is_serving(w, PG2, RESTORED_TIMELINE, 0x200);
     assert_int_equal(chosen(w), NO_NODE);
     is_serving(w, PG3, RESTORED_TIMELINE, 0x40);
