@@ -193,8 +193,10 @@ void primary_identify(struct job *job, struct primary *primary)
     primary->system_identifier = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
     primary->position.timeline = (uint32_t)strtoul(PQgetvalue(result, 0, 1), NULL, 10);
     PQclear(result);
-    /* Files without pg_control are no server any more, and need no protection. */
-    uint64_t own = *job->place == '\0' ? 0 : control_read_identifier(job->place);
+    /* Files without pg_control are no server any more, and need no protection. Nor do those that are
+     * kept after a restore, which may have brought another cluster to these hosts. */
+    const bool is_kept = json_count_at(job->arguments, "restored_epoch") != 0;
+    uint64_t own = *job->place == '\0' || is_kept ? 0 : control_read_identifier(job->place);
     own = own != 0 ? own : job->system_identifier;
     if (own != 0 && own != primary->system_identifier) {
         job_refuse(job, PROBLEM(.code = REASON_WRONG_SERVER,
