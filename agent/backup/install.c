@@ -161,7 +161,11 @@ void verb_restore(struct job *job)
             job, (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", scratch.data), version, sizeof version),
                                    NULL, 10));
         seal(job, &scratch, &repository);
-        aside_keep_data(job, job->epoch + 1); /* The epoch that the restore is about to begin. */
+        const uint32_t epoch = job->epoch + 1; /* The restore is about to begin it. */
+        if (journal_has_server(job)) {
+            aside_free_name(job, epoch);
+        }
+        aside_keep_data(job, epoch);
         journal_make_directory(job);
         job_require(job, !journal_has_server(job) && tree_remove(new), "clear", job->data);
         journal_write(job, JOURNAL_DAMAGED);

@@ -188,6 +188,21 @@ static void leave_links(struct job *job, const char *kept, const char *old)
     put(job, old, "PG_VERSION", file_head(TEXT("%s/PG_VERSION", kept), version, sizeof version));
 }
 
+/* A restore that was given up has begun no epoch, so the next one asks for the same name. */
+void aside_free_name(struct job *job, uint32_t epoch)
+{
+    char directory[PATH_MAX], numbered[PATH_MAX];
+    const char *kept = TEXT("%s" KEPT_PREFIX "%u", aside_make_directory(job, directory), epoch),
+               *other = kept;
+    for (unsigned number = 1; path_exists(other); number++) {
+        other = text_format(numbered, sizeof numbered, "%s.%u", kept, number);
+    }
+    if (other != kept) {
+        note_kept(job, other);
+        job_require(job, rename(kept, other) == 0 && path_sync(directory), "move", kept);
+    }
+}
+
 void aside_keep_data(struct job *job, uint32_t epoch)
 {
     char directory[PATH_MAX];

@@ -20,6 +20,8 @@ void aside_remove(struct job *job, const char *directory);
 
 /* Stops the node's server and keeps its data, once for each @epoch. The node is left as after a discard (journal.h). */
 void aside_keep_data(struct job *job, uint32_t epoch);
+/* Renames what is kept for @epoch already, so that the node's present data can be kept too. */
+void aside_free_name(struct job *job, uint32_t epoch);
 
 json_t *aside_list_kept(const struct agent_config *config);
 void aside_release_kept(struct job *job);
