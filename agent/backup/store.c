@@ -1,9 +1,11 @@
+#define _GNU_SOURCE /* memfd_create() */
 #include "agent/backup/store.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -80,9 +82,6 @@ static json_t *fetch(struct job *job, const char *id)
                                    .detail = last_lines(call.output, 1),
                                    .hint = "Run \"pgregent backup setup\" again, with --repo."));
     }
-    char *text = json_dumps(definition, JSON_COMPACT);
-    put_secret(job, STORED(config, id, ".json"), text);
-    free(text);
     return definition;
 }
 
@@ -101,7 +100,7 @@ static unsigned long find_version(struct job *job)
     return major * 100 + strtoul(minor + (*minor == '.'), NULL, 10);
 }
 
-static void write_config(struct job *job, const struct repository *repository, const char *path)
+static char *compose_config(struct job *job, const struct repository *repository)
 {
     json_t *options = json_object_get(repository->definition, "options"), *value;
     struct postmaster postmaster;
@@ -109,7 +108,7 @@ static void write_config(struct job *job, const struct repository *repository, c
     char *text = NULL;
     size_t length = 0;
     FILE *out = open_memstream(&text, &length);
-    job_require(job, out != NULL, "write", path);
+    job_require(job, out != NULL, "configure", "pgbackrest");
     (void)fprintf(out, "# Written by pgregent-agent. Change it with \"pgregent backup setup\".\n[global]\n");
     json_object_foreach(options, name, value)
     {
@@ -128,8 +127,24 @@ static void write_config(struct job *job, const struct repository *repository, c
     if (postmaster.port != 0 && *postmaster.socket_dir == '/') {
         (void)fprintf(out, "pg1-port=%u\npg1-socket-path=%s\n", postmaster.port, postmaster.socket_dir);
     }
-    job_require(job, fclose(out) == 0, "write", path);
+    job_require(job, fclose(out) == 0, "configure", "pgbackrest");
+    return text;
+}
+
+static void write_config(struct job *job, const struct repository *repository, const char *path)
+{
+    char *text = compose_config(job, repository);
     put_secret(job, path, text);
+    free(text);
+}
+
+/* Each program inherits the descriptor. */
+static void lend_config(struct job *job, struct repository *repository)
+{
+    char *text = compose_config(job, repository);
+    const int fd = memfd_create("pgbackrest.conf", 0);
+    job_require(job, fd >= 0 && dprintf(fd, "%s", text) == (int)strlen(text), "configure", "pgbackrest");
+    (void)text_format(repository->config, PATH_MAX, "/proc/self/fd/%d", fd);
     free(text);
 }
 
@@ -141,11 +156,22 @@ void store_open_repository(struct job *job, struct repository *ret_repository)
     }
     job_require(job, mkdir(directory, 0700) == 0 || errno == EEXIST, "create", directory);
     json_t *definition = store_read_definition(job->config, id);
-    definition = definition != NULL ? definition : fetch(job, id);
+    const bool is_stored = definition != NULL;
+    definition = is_stored ? definition : fetch(job, id);
     *ret_repository = (struct repository){.id = id,
                                           .location = json_text_at(definition, "location"),
                                           .stanza = json_text_at(definition, "stanza"),
                                           .definition = definition};
+    /* A refusal or a dry run must not leave keys on this host. */
+    if (json_text_is(job->arguments, "action", "test") || json_text_is(job->arguments, "action", "plan")) {
+        lend_config(job, ret_repository);
+        return;
+    }
+    if (!is_stored) {
+        char *text = json_dumps(definition, JSON_COMPACT);
+        put_secret(job, STORED(job->config, id, ".json"), text);
+        free(text);
+    }
     write_config(job, ret_repository,
                  text_format(ret_repository->config, PATH_MAX, "%s", STORED(job->config, id, ".conf")));
 }
