@@ -5,6 +5,8 @@
 #include "cli/backup/internal.h"
 #include "cli/operation.h"
 
+enum { STALL_MS = 60000 };
+
 struct watch {
     struct following following;
     int64_t id; /* 0: whichever there is. */
@@ -205,6 +207,56 @@ static int complete_archiving(struct cli *cli, const json_t *backups)
     return exit_code;
 }
 
+static bool is_absent(const json_t *node)
+{
+    return !is_set(json_object_get(node, "agent"), "reachable");
+}
+
+static int look_at_standbys(struct following *following, json_t *cluster)
+{
+    if (*text_of(cluster, "leader") == '\0') {
+        return UNHEARD;
+    }
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
+        const char *name = text_of(node, "name"), *repair = text_of(node, "repair");
+        if (is_absent(node) || strcmp(text_of(node, "duty"), "none") == 0) {
+            continue;
+        }
+        if (strcmp(repair, "running") == 0) {
+            following_progress(following, NULL);
+        }
+        return strcmp(repair, "failed") != 0 && !following_has_stalled(following, STALL_MS)
+                   ? GOES_ON
+                   : complain_of(EXIT_FAILED,
+                                 PROBLEM(.message = PHRASE("%s has not been re-cloned", name),
+                                         .hint = PHRASE("Run \"pgregent explain %s\".", following->cluster)));
+    }
+    return EXIT_DONE;
+}
+
+/* The cluster is not idle before a host that is down has returned. */
+static int wait_for_standbys(struct cli *cli, const json_t *cluster)
+{
+    struct following following = {.cli = cli, .cluster = cli->arguments[0], .look = look_at_standbys};
+    bool is_any_absent = false;
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
+        is_any_absent |= is_absent(node);
+    }
+    return is_any_absent ? follow_operation(&following)
+                         : wait_for_cluster(cli, cli->arguments[0], NULL, GOAL_IDLE);
+}
+
+static void warn_of_absent(const json_t *cluster)
+{
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
+        if (is_absent(node) && strcmp(text_of(node, "duty"), "none") != 0) {
+            say_problem(stderr, "warning",
+                        PROBLEM(.message = PHRASE("%s does not answer, and is re-cloned when it returns",
+                                                  text_of(node, "name"))));
+        }
+    }
+}
+
 static int finish(struct cli *cli, json_t **cluster)
 {
     const char *name = cli->arguments[0];
@@ -213,7 +265,7 @@ static int finish(struct cli *cli, json_t **cluster)
             text_of(json_object_get(*cluster, "restore"), "target"), text_of(*cluster, "primary"));
         (void)fflush(stdout);
     }
-    int exit_code = wait_for_cluster(cli, name, NULL, GOAL_IDLE);
+    int exit_code = wait_for_standbys(cli, *cluster);
     exit_code =
         exit_code == EXIT_DONE ? complete_archiving(cli, json_object_get(*cluster, "backups")) : exit_code;
     json_decref(*cluster);
@@ -221,6 +273,7 @@ static int finish(struct cli *cli, json_t **cluster)
     exit_code = exit_code == EXIT_DONE      ? ask(cli, cluster, NULL, "/v1/clusters/%s", name)
                 : exit_code == EXIT_REFUSED ? EXIT_FAILED
                                             : exit_code;
+    warn_of_absent(*cluster);
     if (exit_code == EXIT_DONE && !print_answer(cli, json_object_get(*cluster, "restore"))) {
         show_readiness(*cluster, false);
         say_hint(
