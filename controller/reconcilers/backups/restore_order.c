@@ -267,7 +267,7 @@ void order_cancel(struct backups *backups, const struct core *core)
     } else if (memo == NULL || json_text_is(memo, "state", "finished")) {
         (void)runner_refuse(runner, no_restore);
     } else if (json_flag_at(memo, "is_replacing") &&
-               (!is_stuck(backups, core, memo) ||
+               (!is_stuck(backups, core, memo) || record_is_unsettled(&core->record) ||
                 record_find(&core->record, json_text_at(memo, "node")) == core->record.primary)) {
         (void)refuse_late(backups, core);
     } else {
