@@ -13,10 +13,12 @@ static int64_t took_ms(const json_t *recovery)
     return number_of(json_array_get(steps, json_array_size(steps) - 1), "after_ms");
 }
 
-/* A restart of the primary is recorded as a switchover that turns back. */
+/* A restart of the primary is recorded as a switchover that turns back, and a restore as a failover. */
 static const char *kind_of(const json_t *recovery)
 {
-    return is_set(recovery, "restart") ? "restart" : text_of(recovery, "kind");
+    return is_set(recovery, "restart")   ? "restart"
+           : is_set(recovery, "restore") ? "restore"
+                                         : text_of(recovery, "kind");
 }
 
 static void show_hooks(const json_t *hooks, const char *before)

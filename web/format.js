@@ -35,10 +35,13 @@ export function count(n, noun) {
   return `${n} ${noun}${n === 1 ? "" : "s"}`;
 }
 
-/** @param {{kind: string, restart?: boolean}} recovery */
+/** @param {{kind: string, restart?: boolean, restore?: boolean}} recovery */
 export function recoveryTitle(recovery) {
   if (recovery.restart) {
     return "Restart";
+  }
+  if (recovery.restore) {
+      return "Restore";
   }
   return recovery.kind === "failover" ? "Failover" : "Switchover";
 }

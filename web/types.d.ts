@@ -133,6 +133,7 @@ interface Recovery {
   loss: string | null;
   rolled_back: boolean;
   restart?: boolean;
+  restore?: boolean;
   old_primary: string | null;
   new_primary: string | null;
   timeline: number;

@@ -1349,6 +1349,7 @@ components:
         loss: {type: string, nullable: true, description: What may have been lost.}
         rolled_back: {type: boolean}
         restart: {type: boolean, description: The primary was restarted in place.}
+        restore: {type: boolean, description: It has made a restored backup the primary. Its kind is failover.}
         skips_checkpoint: {type: boolean, description: The old primary was to stop without a checkpoint.}
         asynchronous: {type: boolean, description: "Commits waited for no standby, so the last ones may be lost."}
         old_primary: {$ref: "#/components/schemas/Text"}
