@@ -473,6 +473,190 @@ paths:
       x-certificate-role: operator
       parameters: [*cluster]
       responses: *reply
+  /v1/clusters/{cluster}/backups:
+    get:
+      operationId: listBackups
+      summary: The newest 100 backups, as of the last survey of the repository.
+      x-certificate-role: any
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: Oldest first. Empty without a repository.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Backup"}}}}
+        default: *error
+  /v1/clusters/{cluster}/backups/setup:
+    post:
+      operationId: setUpBackups
+      summary: Test the repository from each node, and store it with the schedule. It changes no setting of PostgreSQL.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: repository, in: query, schema: {type: string}}
+        - {name: source, in: query, schema: {type: string}}
+        - {name: every, in: query, schema: {type: string}}
+        - {name: at, in: query, schema: {type: string}}
+        - {name: full_every, in: query, schema: {type: string}}
+        - {name: prove_every, in: query, schema: {type: string}}
+        - {name: force, in: query, schema: {type: boolean}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                repository:
+                  type: string
+                  description: "The id of a definition that an agent has. The default is the one in use."
+                source: {type: string, description: "With `repository`. A node whose agent has its definition."}
+                every:
+                  type: string
+                  description: "The interval of backups, such as 24h; at least 10s. 0 means only on request."
+                at:
+                  type: string
+                  description: An RFC 3339 time at which a backup is due. The others are whole intervals from it.
+                full_every: {type: string, description: The interval of full backups.}
+                prove_every:
+                  type: string
+                  description: The interval of test restores; at least 10s. 0 means only on request.
+                force:
+                  type: boolean
+                  description: "Even if a node has its own archive_command, or the stanza is from before a major upgrade."
+                dry_run: {type: boolean, description: Only test the repository.}
+      responses:
+        "200":
+          description: The repository and the schedule. What was not given stays as it was.
+          content: {application/json: {schema: {$ref: "#/components/schemas/BackupSetup"}}}
+        default: *error
+  /v1/clusters/{cluster}/backups/run:
+    post:
+      operationId: runBackupTask
+      summary: Ask for a backup, a test restore or a survey of the repository. Poll the cluster's `backups.last`.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: task, in: query, schema: {type: string}}
+        - {name: full, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                task: {type: string, description: "One of backup, proof and survey. The default is backup."}
+                full: {type: boolean, description: Make the next backup a full one.}
+      responses:
+        "200":
+          description: The request is stored.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [after]
+                properties:
+                  after: {type: integer, description: The task has ended when its `id` in `last` is at least this.}
+        default: *error
+  /v1/clusters/{cluster}/backups/off:
+    post:
+      operationId: stopBackups
+      summary: Drop the schedule, and forget the repository. It changes no setting of PostgreSQL, and deletes no backup.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: &stored
+        "200":
+          description: The request is stored. The answer is an empty object.
+          content: {application/json: {schema: {type: object}}}
+        default: *error
+  /v1/clusters/{cluster}/restore:
+    post:
+      operationId: restoreCluster
+      summary: Begin to restore a copy on one node, in place of any earlier copy. Poll the cluster's `restore`.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: target, in: query, schema: {type: string}}
+        - {name: beside, in: query, schema: {type: boolean}}
+        - {name: node, in: query, schema: {type: string}}
+        - {name: backup, in: query, schema: {type: string}}
+        - {name: timeline, in: query, schema: {type: integer}}
+        - {name: repository, in: query, schema: {type: string}}
+        - {name: source, in: query, schema: {type: string}}
+        - {name: confirmed, in: query, schema: {type: boolean}}
+        - {name: force, in: query, schema: {type: boolean}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                target:
+                  type: string
+                  description: "A time with its zone, an LSN, name:RESTORE_POINT or latest. It is required."
+                beside:
+                  type: boolean
+                  description: "Only start a read-only copy, which never replaces the cluster's data."
+                node: {type: string, description: Where to make the copy. The default is a standby.}
+                backup: {type: string, description: "The `label` of the backup to start from."}
+                timeline:
+                  type: integer
+                  description: The timeline to follow. The default is the one that the cluster was on at the target.
+                repository:
+                  type: string
+                  description: "The id of a definition that an agent has. The default is the one in use."
+                source: {type: string, description: "With `repository`. A node whose agent has its definition."}
+                confirmed: {type: boolean, description: Replace the cluster's data as soon as the copy is ready.}
+                force: {type: boolean, description: "Even if the backups are those of another cluster, which is gone."}
+                dry_run: {type: boolean, description: Only check that the target can be restored.}
+      responses:
+        "200":
+          description: The plan.
+          content: {application/json: {schema: {$ref: "#/components/schemas/RestorePlan"}}}
+        default: *error
+  /v1/clusters/{cluster}/restore/confirm:
+    post:
+      operationId: confirmRestore
+      summary: Let the copy replace the cluster's data once it is ready.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: id, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                id: {type: string, description: "Refuse unless this is the `id` of the cluster's `restore`."}
+      responses: *stored
+  /v1/clusters/{cluster}/restore/cancel:
+    post:
+      operationId: cancelRestore
+      summary: Remove the copy, or dismiss a failure. A replacement can be cancelled only while it fails on a standby.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *stored
+  /v1/clusters/{cluster}/restore/release:
+    post:
+      operationId: releaseKeptData
+      summary: Delete the data that restores have kept, on each node whose agent answers.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses:
+        "200":
+          description: What was deleted.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [released]
+                properties:
+                  released: {type: array, items: {$ref: "#/components/schemas/KeptData"}}
+        default: *error
   /v1/clusters/{cluster}/passwords/rotate:
     post:
       operationId: rotatePasswords
@@ -923,6 +1107,12 @@ components:
           items: {type: string}
           description: The standbys that must have WAL before logical consumers get it. Null if they do not wait.
         archive: {$ref: "#/components/schemas/Archive"}
+        backups: {$ref: "#/components/schemas/Backups"}
+        restore: {$ref: "#/components/schemas/Restore"}
+        kept_data:
+          type: array
+          items: {$ref: "#/components/schemas/KeptData"}
+          description: The data from before restores, on the nodes whose agent answers the leader.
         restart: {$ref: "#/components/schemas/Restart"}
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
         preferred_site: {$ref: "#/components/schemas/PreferredSite"}
@@ -1073,7 +1263,7 @@ components:
     Reason:
       type: object
       nullable: true
-      description: The parts of the `reason` beside it. docs/problems.md lists the codes.
+      description: The parts of the `reason` beside it, or of a failure. docs/problems.md lists the codes.
       required: [reason_code, subject, message, detail, hint]
       properties:
         reason_code: {$ref: "#/components/schemas/Text"}
@@ -1213,6 +1403,11 @@ components:
       required: [archived_before, waiting, failing, inherited, gap]
       properties:
         archived_before: {$ref: "#/components/schemas/Lsn"}
+        archived_until:
+          type: string
+          format: date-time
+          nullable: true
+          description: When the primary last archived a file and had no segment waiting.
         waiting: {type: integer, nullable: true, description: Segments that the primary has yet to archive.}
         failing: {type: boolean, nullable: true}
         inherited: {type: integer, description: Files of former primaries that have yet to be archived.}
@@ -1229,6 +1424,149 @@ components:
         files: {type: integer}
         reason: {type: string}
         time: {$ref: "#/components/schemas/Time"}
+
+    Backups:
+      type: object
+      nullable: true
+      description: Null without a repository.
+      required: [location, stanza, archive_command, retention, every_seconds, at, full_every_seconds,
+                 prove_every_seconds, restorable_from, restorable_until, newest_backup, gap, proven, running,
+                 waits_for, last, pending_nodes]
+      properties:
+        location: &location {type: string, description: "A path, or a URL such as s3://BUCKET/PATH."}
+        stanza: {type: string}
+        archive_command: &archive_command {type: string, description: The one that archives to this repository.}
+        retention: &retention {type: string, description: "Such as `14 days` or `2 full backups`."}
+        every_seconds: &interval {type: integer, description: 0 means only on request.}
+        at: &slot {type: string, format: date-time, description: Backups are due at whole intervals from this time.}
+        full_every_seconds: {type: integer}
+        prove_every_seconds: *interval
+        restorable_from: {$ref: "#/components/schemas/Time"}
+        restorable_until: {$ref: "#/components/schemas/Time"}
+        newest_backup: {type: string, format: date-time, nullable: true, description: When the newest usable one ended.}
+        gap: {type: string, nullable: true, description: A missing WAL file that makes a backup unusable.}
+        proven:
+          type: object
+          nullable: true
+          description: The last test restore that succeeded.
+          required: [time, target, backup, node]
+          properties:
+            time: {$ref: "#/components/schemas/Time"}
+            target: {$ref: "#/components/schemas/Time"}
+            backup: {type: string, description: Its `label`.}
+            node: {type: string}
+        running:
+          type: object
+          nullable: true
+          required: [task, node, started, phase, percent]
+          properties:
+            task: {type: string, enum: [survey, backup, proof]}
+            node: {type: string}
+            started: {$ref: "#/components/schemas/Time"}
+            phase: {type: string, nullable: true, enum: [starting, copying, restoring, replaying, checking, null]}
+            percent: &percent {type: integer, nullable: true, description: Of the phase.}
+        waits_for: {type: string, nullable: true, description: Why a task that is due has not begun.}
+        last:
+          type: object
+          description: A survey reads the repository's list of backups and WAL. A proof is a test restore.
+          required: [survey, backup, proof]
+          properties:
+            survey: {$ref: "#/components/schemas/BackupTask"}
+            backup: {$ref: "#/components/schemas/BackupTask"}
+            proof: {$ref: "#/components/schemas/BackupTask"}
+        pending_nodes: {type: array, items: {type: string}, description: Their agents do not use the repository yet.}
+
+    BackupTask:
+      type: object
+      nullable: true
+      description: The last one of its kind that has ended.
+      required: [id, time, node, problem, remark]
+      properties:
+        id: {type: integer}
+        time: {$ref: "#/components/schemas/Time"}
+        node: {type: string}
+        problem: {$ref: "#/components/schemas/Reason"}
+        remark: {type: string, nullable: true, description: Why a standby could not take the backup.}
+
+    BackupSetup:
+      type: object
+      required: [location, stanza, archive_command, retention, every_seconds, at, full_every_seconds,
+                 prove_every_seconds, backups, is_new, has_archive_timeout, dry_run]
+      properties:
+        location: *location
+        stanza: {type: string}
+        archive_command: *archive_command
+        retention: *retention
+        every_seconds: *interval
+        at: *slot
+        full_every_seconds: {type: integer}
+        prove_every_seconds: *interval
+        backups: {type: integer, description: How many the stanza already has.}
+        is_new: {type: boolean, description: "The cluster has not used this stanza yet, or has had a major upgrade."}
+        has_archive_timeout: {type: boolean, description: The first node that was tested has one.}
+        dry_run: {type: boolean}
+
+    Backup:
+      type: object
+      required: [label, type, started, finished, size_bytes, stored_bytes, timeline, usable]
+      properties:
+        label: {type: string, description: pgBackRest's name for it.}
+        type: {type: string, enum: [full, diff, incr]}
+        started: {$ref: "#/components/schemas/Time"}
+        finished: {$ref: "#/components/schemas/Time"}
+        size_bytes: {type: integer, description: Of the restored data.}
+        stored_bytes: {type: integer, description: What it added to the repository.}
+        timeline: {type: integer}
+        usable: {type: boolean, description: It can be replayed to the end of the archive on the cluster's timeline.}
+
+    Restore:
+      type: object
+      nullable: true
+      description: "The restore in progress, or the last one unless it was cancelled."
+      required: [id, state, operator, time, node, target, backup, beside, confirmed, phase, percent, waits_for,
+                 last_commit, socket_dir, port, problem]
+      properties:
+        id: {type: integer}
+        state:
+          type: string
+          enum: [copying, ready, stopping, installing, promoting, finished, undoing, failed]
+          description: The cluster is unchanged during `copying` and `ready`. It stays `ready` until it is `confirmed`.
+        operator: {$ref: "#/components/schemas/Text"}
+        time: {$ref: "#/components/schemas/Time"}
+        node: {type: string, description: Where the copy is made. It becomes the primary.}
+        target: &target {type: string, description: "A time, an LSN, name:RESTORE_POINT or latest."}
+        backup: {type: string, description: Its `label`.}
+        beside: {type: boolean}
+        confirmed: {type: boolean}
+        phase: {type: string, nullable: true, enum: [restoring, replaying, starting, null], description: Of `copying`.}
+        percent: *percent
+        waits_for: {$ref: "#/components/schemas/Text"}
+        last_commit: {type: string, nullable: true, description: "The last replayed one, as PostgreSQL logs its time."}
+        socket_dir: {type: string, nullable: true, description: "Of the copy's server on `node`, while it is `ready`."}
+        port: {type: integer, nullable: true}
+        problem: {$ref: "#/components/schemas/Reason"}
+
+    RestorePlan:
+      type: object
+      required: [id, node, target, backup, timeline, size_bytes, location, is_foreign, is_archive_behind, dry_run]
+      properties:
+        id: {type: integer, description: "As in the cluster's `restore`. A dry run stores nothing under it."}
+        node: {type: string}
+        target: *target
+        backup: {type: string, description: Its `label`.}
+        timeline: {type: integer}
+        size_bytes: {type: integer, description: Of the backup's data.}
+        location: *location
+        is_foreign: {type: boolean, description: The backups have another system identifier than the cluster.}
+        is_archive_behind: {type: boolean, description: The primary could not archive its latest commits.}
+        dry_run: {type: boolean}
+
+    KeptData:
+      type: object
+      required: [node, path]
+      properties:
+        node: {type: string}
+        path: {type: string, description: A directory on the node's host.}
 
     Restart:
       type: object

@@ -382,6 +382,7 @@ def test_real_answers_are_as_described(watched):
     api.post("/v1/revocations/gone/add")
     assert [host["admitted"] for host in api.get(f"{MAIN}/hosts")["hosts"]] == [False]
     assert api.get("/v1/revocations")["revocations"]
+    assert api.get(f"{MAIN}/backups") == []
     api.post("/v1/controllers/transfer")
     watched.wait_whole()
 
@@ -396,6 +397,7 @@ def test_real_answers_are_as_described(watched):
                 if is_wanted(operation["operationId"])}
     # Only a cluster from `pgregent init` can rotate; see test_rotate_passwords.py and test_witness.py.
     untested = ("streamEvents", "rotatePasswords", "renewWitness")
+    untested += ("setUpBackups", "runBackupTask", "restoreCluster", "releaseKeptData")  # These need a repository.
     assert answers(lambda name: name not in untested) == answers(api.succeeded.__contains__)
 
 
