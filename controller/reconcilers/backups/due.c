@@ -45,6 +45,9 @@ static bool is_backup_due(const json_t *memo, int64_t now_ms)
         return false;
     }
     const int64_t since_ms = last != NULL ? json_time_at(last, "time_ms") : json_time_at(memo, "set_up_ms");
+    if (since_ms - now_ms > every_ms) { /* The clock was far ahead then. */
+        return true;
+    }
     if ((newest == NULL || last == NULL || has_failed(last)) &&
         now_ms - since_ms < lesser(RETRY_MS, every_ms)) {
         return false;
@@ -72,7 +75,7 @@ static bool is_proof_due(const json_t *memo, int64_t now_ms)
     if (every_ms == 0 || due_newest_backup(memo, false) == NULL || backup == NULL) {
         return false;
     }
-    return age_ms >= every_ms ||
+    return age_ms >= every_ms || age_ms < -every_ms ||
            (has_failed(last) &&
             (age_ms >= RETRY_PROOF_MS ||
              (!has_failed(backup) && json_count_at(backup, "id") > json_count_at(last, "id"))));
