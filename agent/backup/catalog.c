@@ -64,6 +64,18 @@ static uint64_t find_segment_bytes(const json_t *backup)
     return DEFAULT_SEGMENT_BYTES;
 }
 
+/* The first segment of each 4 GB has the same name at every size. */
+static const json_t *find_telling_backup(const json_t *backups)
+{
+    size_t i = json_array_size(backups);
+    while (i > 1 &&
+           ends_with(json_text_at(json_object_get(json_array_get(backups, i - 1), "archive"), "stop"),
+                     "00000000")) {
+        i--;
+    }
+    return json_array_get(backups, i - 1);
+}
+
 static int64_t read_time(const json_t *backup, const char *name)
 {
     const uint64_t seconds = json_count_at(json_object_get(backup, "timestamp"), name);
@@ -111,7 +123,7 @@ bool catalog_read_info(const json_t *info, struct catalog *ret_catalog)
     }
     (void)text_format(ret_catalog->archive_id, sizeof ret_catalog->archive_id, "%u-%" PRIu64,
                       ret_catalog->version, id);
-    ret_catalog->segment_bytes = find_segment_bytes(json_array_get(backups, json_array_size(backups) - 1));
+    ret_catalog->segment_bytes = find_segment_bytes(find_telling_backup(backups));
     ret_catalog->backups = allocate((json_array_size(backups) + 1) * sizeof(struct backup));
     JSON_EACH (backup, backups) {
         ret_catalog->n_backups +=
