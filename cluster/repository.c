@@ -58,9 +58,9 @@ static char *trim(char *text)
 
 /* --- From the operator's words */
 
-int repository_read_options(const char *text, const char *stanza, json_t *options, struct error *err)
+static int read_section(const char *text, const char *section, json_t *options, struct error *err)
 {
-    bool is_wanted = true;
+    bool is_wanted = strcmp(section, "global") == 0;
     text += starts_with(text, "\xEF\xBB\xBF") ? 3 : 0;
     for (unsigned number = 1; *text != '\0'; number++) {
         char buffer[LINE_MAX_BYTES];
@@ -72,7 +72,7 @@ int repository_read_options(const char *text, const char *stanza, json_t *option
         char *value = strchr(line, '=');
         text += length + (text[length] == '\n');
         if (*line == '[') {
-            is_wanted = strcmp(line, "[global]") == 0 || strcmp(line, PHRASE("[%s]", stanza)) == 0;
+            is_wanted = strcmp(line, PHRASE("[%s]", section)) == 0;
         } else if (*line != '\0' && *line != '#' && is_wanted) {
             if (value != NULL) {
                 *value++ = '\0';
@@ -88,6 +88,13 @@ int repository_read_options(const char *text, const char *stanza, json_t *option
         }
     }
     return ERR_OK;
+}
+
+/* As in pgBackRest, the stanza's section overrides the global one wherever it stands. */
+int repository_read_options(const char *text, const char *stanza, json_t *options, struct error *err)
+{
+    const int code = read_section(text, "global", options, err);
+    return code != ERR_OK ? code : read_section(text, stanza, options, err);
 }
 
 static void set_default(json_t *options, const char *name, const char *value)
