@@ -6,12 +6,14 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "controller/reconcilers/backups/internal.h"
 #include "controller/reconcilers/restart/shutdown_state.h"
 #include "controller/reconcilers/runner/conflicts.h"
 #include "controller/reconcilers/settings/memo.h"
 
 #define OF(name) (1U << INTENT_##name)
 #define SETTINGS (OF(CHANGE_SETTINGS) | OF(REPLACE_ROLLBACK))
+#define FORMAT_4 (OF(SET_UP_BACKUPS) | OF(RESTORE_BESIDE) | OF(RESTORE))
 
 static struct core core;
 static json_t *memos;
@@ -58,7 +60,7 @@ static int set_up(void **state)
     (void)state;
     core_init(&core, "main");
     core.leads = core.record.adopted = true;
-    core.format = 3;
+    core.format = 4;
     memos = json_object();
     return 0;
 }
@@ -74,16 +76,18 @@ static void test_an_unfinished_upgrade(void **state)
 {
     (void)state;
     expect(NULL, 0);
+    core.format = 3;
+    expect_only("upgrade_incomplete", FORMAT_4);
     core.format = 2;
-    expect_only("upgrade_incomplete", OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS));
+    expect_only("upgrade_incomplete", FORMAT_4 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS));
     core.format = 1;
-    expect_only("upgrade_incomplete", OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS) | OF(RESTART));
+    expect_only("upgrade_incomplete", FORMAT_4 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS) | OF(RESTART));
 }
 
 static void test_a_cluster_that_is_not_managed(void **state)
 {
     const unsigned barred =
-        OF(RESTART) | OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(CHECK_SETTINGS) | SETTINGS;
+        OF(RESTART) | OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(CHECK_SETTINGS) | SETTINGS | FORMAT_4;
     (void)state;
     core.record.released = true;
     expect_only("not_adopted", barred);
@@ -95,7 +99,8 @@ static void test_a_paused_cluster_can_be_stopped_and_started(void **state)
 {
     (void)state;
     core.record.paused = true;
-    expect_only("cluster_paused", OF(RESTART) | OF(RESTART_NODE) | SETTINGS | OF(AWAIT_RETURN));
+    expect_only("cluster_paused",
+                OF(RESTART) | OF(RESTART_NODE) | SETTINGS | OF(AWAIT_RETURN) | OF(SET_UP_BACKUPS));
 }
 
 static void test_a_failover_bars_less_once_it_has_committed(void **state)
@@ -103,7 +108,8 @@ static void test_a_failover_bars_less_once_it_has_committed(void **state)
     const unsigned until_closed = OF(RESTART) | OF(RESTART_NODE) | OF(AWAIT_RETURN);
     (void)state;
     core.record.recovery.step = STEP_BEGUN;
-    expect_only("recovery_running", until_closed | OF(STOP) | OF(START) | SETTINGS);
+    expect_only("recovery_running",
+                until_closed | OF(STOP) | OF(START) | SETTINGS | OF(SET_UP_BACKUPS) | OF(BACKUP));
     core.record.recovery.step = STEP_COMMITTED;
     expect_only("recovery_running", until_closed);
     core.record.recovery.step = STEP_CLOSED;
@@ -114,10 +120,11 @@ static void test_a_rolling_restart(void **state)
 {
     (void)state;
     core.record.restart.phase = RESTART_STOPPING;
-    expect_only("restart_running", OF(RESTART) | OF(STOP) | OF(START) | SETTINGS | OF(AWAIT_RETURN));
+    expect_only("restart_running",
+                OF(RESTART) | OF(STOP) | OF(START) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE));
     core.record.recovery.step = STEP_BEGUN; /* That of the primary. */
-    expect("restart_running", OF(RESTART) | SETTINGS | OF(AWAIT_RETURN));
-    expect("recovery_running", OF(RESTART_NODE) | OF(STOP) | OF(START));
+    expect("restart_running", OF(RESTART) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE));
+    expect("recovery_running", OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(SET_UP_BACKUPS) | OF(BACKUP));
 }
 
 static void test_a_stop_keeps_its_pause_until_it_ends_or_fails(void **state)
@@ -126,7 +133,8 @@ static void test_a_stop_keeps_its_pause_until_it_ends_or_fails(void **state)
     (void)state;
     for (enum shutdown_phase phase = 0; phase < SHUTDOWN_PHASE_NR; phase++) {
         shutdown_state_save(&job, &(struct shutdown_state){.phase = phase, .serial = 1});
-        expect_only("shutdown_running", phase == SHUTDOWN_STOPPING ? OF(PAUSE) : 0);
+        expect_only("shutdown_running",
+                    phase == SHUTDOWN_STOPPING ? OF(PAUSE) | OF(BACKUP) | OF(RESTORE) : 0);
     }
     shutdown_state_save(&job,
                         &(struct shutdown_state){.phase = SHUTDOWN_STOPPING, .failure = "db1 did not stop"});
@@ -147,11 +155,42 @@ static void test_settings_on_trial_unless_they_wait_for_a_restart(void **state)
         const bool is_at_work =
             next == VERSION_TRYING || next == VERSION_RESTARTING || next == VERSION_ROLLING_BACK;
         assert_int_equal(json_object_set_new(memos, SETTINGS_MEMO, memo), 0);
-        expect_only("request_running", is_at_work ? OF(CHANGE_SETTINGS) : 0);
+        expect_only("request_running", is_at_work ? OF(CHANGE_SETTINGS) | OF(RESTORE) : 0);
     }
     json_decref(trying);
     json_decref(declaration);
     json_decref(none);
+}
+
+static void expect_of_restore(const char *state, bool is_beside, unsigned intents)
+{
+    struct job job = {.host = &host, .core = &core};
+    restore_save(&job, json_pack("{s:s, s:b}", "state", state, "beside", is_beside), state);
+    expect_only("restore_running", intents);
+}
+
+/* Whether another restore may take its place is for restore_order.c to say. */
+static void test_a_restore_bars_more_once_it_replaces_the_data(void **state)
+{
+    const unsigned from_start = OF(RESTART) | OF(ROTATE_PASSWORDS) | OF(AWAIT_RETURN) | OF(SWITCHOVER) |
+                                OF(SET_UP_BACKUPS) | OF(BACKUP);
+    const unsigned replacing = from_start | OF(STOP) | OF(START) | OF(CHANGE_SETTINGS);
+    (void)state;
+    expect_of_restore("copying", false, from_start);
+    expect_of_restore("ready", false, from_start);
+    expect_of_restore("stopping", false, replacing);
+    expect_of_restore("installing", false, replacing);
+    expect_of_restore("promoting", false, replacing);
+    expect_of_restore("undoing", false, replacing);
+    expect_of_restore("finished", false, 0);
+    expect_of_restore("failed", false, 0);
+}
+
+static void test_a_copy_beside_the_cluster_bars_nothing(void **state)
+{
+    (void)state;
+    expect_of_restore("copying", true, 0);
+    expect_of_restore("ready", true, 0);
 }
 
 static void test_a_scheduled_switchover(void **state)
@@ -188,6 +227,8 @@ int main(void)
         TEST(test_a_rolling_restart),
         TEST(test_a_stop_keeps_its_pause_until_it_ends_or_fails),
         TEST(test_settings_on_trial_unless_they_wait_for_a_restart),
+        TEST(test_a_restore_bars_more_once_it_replaces_the_data),
+        TEST(test_a_copy_beside_the_cluster_bars_nothing),
         TEST(test_a_scheduled_switchover),
         TEST(test_a_repair_that_keeps_failing_does_not_bar_a_stop),
     };

@@ -1,0 +1,249 @@
+/* When the leader begins a survey, a backup or a test restore. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "controller/reconcilers/backups/internal.h"
+
+#define DAY      ((int64_t)DAY_MS)
+#define HOUR     ((int64_t)HOUR_MS)
+#define MINUTE   ((int64_t)MINUTE_MS)
+#define MIDNIGHT (20819 * DAY) /* 2027-01-01 */
+#define SLOT     (MIDNIGHT + 2 * HOUR)
+
+enum { EPOCH = 7 };
+
+static json_t *memo;
+static json_int_t serial;
+
+static void put(const char *key, int64_t number)
+{
+    json_put_number(memo, key, (uint64_t)number);
+}
+
+static json_t *list_backups(void)
+{
+    return json_object_get(json_object_get(memo, "catalog"), "backups");
+}
+
+static void add_backup(const char *type, int64_t started_ms, bool is_usable)
+{
+    (void)json_array_append_new(list_backups(), json_pack("{s:s, s:I, s:b}", "type", type, "started_ms",
+                                                          (json_int_t)started_ms, "usable", is_usable));
+}
+
+static void end_task(const char *kind, int64_t time_ms, bool has_succeeded)
+{
+    (void)json_object_set_new(json_object_get(memo, "last"), kind,
+                              json_pack("{s:I, s:I, s:i, s:o*}", "id", ++serial, "time_ms",
+                                        (json_int_t)time_ms, "epoch", EPOCH, "problem",
+                                        has_succeeded ? NULL : json_object()));
+}
+
+static const char *find(int64_t now_ms, uint32_t epoch)
+{
+    const char *kind = due_find(memo, now_ms, epoch);
+    return kind != NULL ? kind : "";
+}
+
+static const char *find_after_survey(int64_t now_ms)
+{
+    end_task("survey", now_ms, true);
+    return find(now_ms, EPOCH);
+}
+
+static void expect_from(int64_t time_ms, const char *kind)
+{
+    assert_string_equal(find_after_survey(time_ms - 1), "");
+    assert_string_equal(find_after_survey(time_ms), kind);
+}
+
+/* The default schedule. A full backup began at SLOT, and was proven. */
+static int set_up(void **state)
+{
+    static struct core core;
+    json_t *holder = json_pack("{s:{s:s}}", "shown", "location", "/repo");
+    (void)state;
+    core.wall_ms = MIDNIGHT;
+    memo = schedule_adopt(NULL, holder, &core);
+    json_decref(holder);
+    (void)json_object_update_new(memo,
+                                 json_pack("{s:{s:[]}, s:{}, s:{}}", "catalog", "backups", "last", "wanted"));
+    add_backup("full", SLOT, true);
+    end_task("backup", SLOT + MINUTE, true);
+    end_task("proof", SLOT + 2 * MINUTE, true);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    json_decref(memo);
+    return 0;
+}
+
+static void test_four_weeks_of_the_default_schedule(void **state)
+{
+    char types[32] = "";
+    unsigned proofs = 0;
+    (void)state;
+    for (int64_t now_ms = SLOT + 5 * MINUTE; now_ms < SLOT + 28 * DAY + HOUR; now_ms += 5 * MINUTE) {
+        const char *kind = find_after_survey(now_ms);
+        if (strcmp(kind, "backup") == 0) {
+            const bool is_full = due_is_full(memo, now_ms);
+            assert_int_equal(now_ms % DAY, 2 * HOUR);
+            types[strlen(types)] = is_full ? 'F' : '.';
+            add_backup(is_full ? "full" : "diff", now_ms + 3000, true);
+        }
+        if (*kind != '\0') {
+            end_task(kind, now_ms + MINUTE, true);
+        }
+        proofs += strcmp(kind, "proof") == 0;
+    }
+    assert_string_equal(types, "......F......F......F......F");
+    assert_int_equal(proofs, 4);
+}
+
+static void test_slots_lie_on_both_sides_of_the_named_time(void **state)
+{
+    (void)state;
+    put("every_ms", 6 * HOUR);
+    put("at_ms", MIDNIGHT + 30 * DAY + 3 * HOUR + 30 * MINUTE);
+    expect_from(MIDNIGHT + 3 * HOUR + 30 * MINUTE, "backup");
+    end_task("backup", MIDNIGHT + 4 * HOUR, true);
+    expect_from(MIDNIGHT + 9 * HOUR + 30 * MINUTE, "backup");
+}
+
+static void test_missed_slots_are_made_up_for_once(void **state)
+{
+    (void)state;
+    assert_string_equal(find_after_survey(SLOT + 3 * DAY + 5 * HOUR), "backup");
+    end_task("backup", SLOT + 3 * DAY + 6 * HOUR, true);
+    expect_from(SLOT + 4 * DAY, "backup");
+}
+
+static void test_a_failed_backup_is_retried_after_ten_minutes_or_the_interval(void **state)
+{
+    (void)state;
+    end_task("backup", SLOT + HOUR, false);
+    expect_from(SLOT + HOUR + 10 * MINUTE, "backup");
+    put("every_ms", MINUTE);
+    expect_from(SLOT + HOUR + MINUTE, "backup");
+}
+
+static void test_a_gap_calls_for_a_full_backup(void **state)
+{
+    (void)state;
+    (void)json_array_clear(list_backups());
+    add_backup("full", SLOT, false);
+    assert_null(due_newest_backup(memo, false));
+    expect_from(SLOT + 11 * MINUTE, "backup");
+    add_backup("diff", SLOT + HOUR, true);
+    add_backup("diff", SLOT + 2 * HOUR, false);
+    assert_ptr_equal(due_newest_backup(memo, false), json_array_get(list_backups(), 1));
+    assert_true(due_is_full(memo, SLOT + 3 * HOUR));
+}
+
+static void test_setup_has_ten_minutes_to_ask_for_the_first_backup(void **state)
+{
+    (void)state;
+    (void)json_array_clear(list_backups());
+    (void)json_object_clear(json_object_get(memo, "last"));
+    assert_string_equal(find(MIDNIGHT, 0), "survey");
+    expect_from(MIDNIGHT + 10 * MINUTE, "backup");
+    add_backup("full", MIDNIGHT - DAY, true); /* Nothing is proven before this cluster has tried a backup. */
+    expect_from(SLOT, "backup");
+    end_task("backup", SLOT, true);
+    assert_string_equal(find_after_survey(SLOT), "proof");
+}
+
+static void test_without_intervals_only_requests_count(void **state)
+{
+    const int64_t now_ms = SLOT + 100 * DAY;
+    (void)state;
+    put("every_ms", 0);
+    put("prove_every_ms", 0);
+    end_task("backup", SLOT, false);
+    assert_string_equal(find_after_survey(now_ms), "");
+    for (const char *const *kind = (const char *[]){"proof", "backup", "survey", NULL}; *kind != NULL;
+         kind++) {
+        schedule_want(memo, *kind); /* Each goes before the former. */
+        assert_string_equal(find(now_ms, EPOCH), *kind);
+    }
+    assert_false(due_is_full(memo, SLOT + HOUR));
+    schedule_want(memo, "full");
+    assert_true(due_is_full(memo, SLOT + HOUR));
+}
+
+static void test_a_failed_proof_is_retried_after_six_hours_or_a_new_backup(void **state)
+{
+    (void)state;
+    end_task("proof", SLOT + HOUR, false);
+    expect_from(SLOT + 7 * HOUR, "proof");
+    end_task("backup", SLOT + 2 * HOUR, false);
+    assert_string_equal(find_after_survey(SLOT + 2 * HOUR), "");
+    end_task("backup", SLOT + 3 * HOUR, true);
+    assert_string_equal(find_after_survey(SLOT + 3 * HOUR), "proof");
+}
+
+static void test_surveys(void **state)
+{
+    const int64_t last_ms = SLOT + HOUR;
+    (void)state;
+    end_task("survey", last_ms, true);
+    assert_string_equal(find(last_ms + HOUR - 1, EPOCH), "");
+    assert_string_equal(find(last_ms + HOUR, EPOCH), "survey");
+    assert_string_equal(find(last_ms, EPOCH + 1), "survey");
+    assert_string_equal(find(last_ms, 0), "");
+    assert_string_equal(find(last_ms - MINUTE, EPOCH), "survey"); /* The clock was set back. */
+    end_task("survey", last_ms, false);
+    assert_string_equal(find(last_ms + MINUTE - 1, EPOCH), "");
+    assert_string_equal(find(last_ms + MINUTE, EPOCH), "survey");
+}
+
+static void test_a_slow_clock_repeats_no_backup(void **state)
+{
+    (void)state;
+    assert_string_equal(find_after_survey(SLOT - MINUTE), ""); /* A new leader's */
+    assert_string_equal(find_after_survey(SLOT), "");
+    add_backup("diff", SLOT - HOUR, true); /* A node's */
+    end_task("backup", SLOT + DAY + MINUTE, true);
+    expect_from(SLOT + 2 * DAY, "backup");
+}
+
+static void test_a_clock_that_was_a_year_ahead_does_not_stop_the_schedule(void **state)
+{
+    (void)state;
+    end_task("backup", SLOT + 365 * DAY, true);
+    end_task("proof", SLOT + 365 * DAY, true);
+    assert_string_equal(find_after_survey(SLOT + DAY), "backup");
+    end_task("backup", SLOT + DAY, true);
+    assert_string_equal(find_after_survey(SLOT + DAY), "proof");
+    end_task("proof", SLOT + DAY, true);
+    expect_from(SLOT + 2 * DAY, "backup");
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_four_weeks_of_the_default_schedule),
+        TEST(test_slots_lie_on_both_sides_of_the_named_time),
+        TEST(test_missed_slots_are_made_up_for_once),
+        TEST(test_a_failed_backup_is_retried_after_ten_minutes_or_the_interval),
+        TEST(test_a_gap_calls_for_a_full_backup),
+        TEST(test_setup_has_ten_minutes_to_ask_for_the_first_backup),
+        TEST(test_without_intervals_only_requests_count),
+        TEST(test_a_failed_proof_is_retried_after_six_hours_or_a_new_backup),
+        TEST(test_surveys),
+        TEST(test_a_slow_clock_repeats_no_backup),
+        TEST(test_a_clock_that_was_a_year_ahead_does_not_stop_the_schedule),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,297 @@
+/* From an operator's options file and --repo to the definition of a repository. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <cmocka.h>
+
+#include "base/json_stream.h"
+#include "base/names.h"
+#include "base/text.h"
+#include "cluster/repository.h"
+
+#define SECRET  "hunter2hunter2"
+#define S3_KEYS "repo1-s3-region=eu-west-1\nrepo1-s3-key=AKIAEXAMPLE\nrepo1-s3-key-secret=" SECRET "\n"
+
+static struct error err;
+static json_t *definition;
+
+/* Returns the options of the definition, or NULL. */
+static const json_t *define_stanza(const char *location, const char *stanza, const char *file)
+{
+    json_t *options = json_object();
+    json_decref(definition);
+    definition = NULL;
+    err = (struct error){0};
+    if (repository_read_options(file, stanza, options, &err) == ERR_OK) {
+        definition = repository_define(location, stanza, options, &err);
+    } else {
+        json_decref(options);
+    }
+    return json_object_get(definition, "options");
+}
+
+static const json_t *define(const char *location, const char *file)
+{
+    const json_t *options = define_stanza(location, "main", file);
+    assert_string_equal(err.message, "");
+    assert_non_null(options);
+    return options;
+}
+
+static void expect_refusal(const char *location, const char *file, const char *part)
+{
+    assert_null(define_stanza(location, "main", file));
+    assert_int_equal(err.code, ERR_INVALID);
+    if (strstr(err.message, part) == NULL || strstr(err.message, SECRET) != NULL) {
+        fail_msg("expected \"%s\" and no secret in: %s", part, err.message);
+    }
+}
+
+/* @expected has a line for each option, in the order of the file. */
+static void expect_read(const char *file, const char *expected)
+{
+    char lines[PHRASE_SIZE] = "";
+    const char *name;
+    json_t *options = json_object(), *value;
+    assert_int_equal(repository_read_options(file, "main", options, &err), ERR_OK);
+    json_object_foreach(options, name, value)
+    {
+        (void)snprintf(lines + strlen(lines), sizeof lines - strlen(lines), "%s=%s\n", name,
+                       json_string_value(value));
+    }
+    json_decref(options);
+    assert_string_equal(lines, expected);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    json_decref(definition);
+    definition = NULL;
+    return 0;
+}
+
+static void test_a_file_from_any_editor(void **state)
+{
+    (void)state;
+    expect_read("", "");
+    expect_read("\xEF\xBB\xBF[global]\r\n# a=b\r\n\r\n\t process-max = 4 \r\nbuffer-size=1MiB",
+                "process-max=4\nbuffer-size=1MiB\n");
+    expect_read("\xEF\xBB\xBFprocess-max=4\n", "process-max=4\n");
+    expect_read("repo1-cipher-pass=a=b #c [d]==\n", "repo1-cipher-pass=a=b #c [d]==\n");
+}
+
+static void test_only_the_global_section_and_the_stanza_count(void **state)
+{
+    (void)state;
+    expect_read(
+        "[global]\na=1\nb=1\n[other]\na=3\nno option\n[global:archive-push]\nc=3\n[main2]\nd=3\n[main]\nb=2\n",
+        "a=1\nb=2\n");
+}
+
+static void test_the_stanza_overrides_the_global_section_in_any_order(void **state)
+{
+    (void)state;
+    expect_read("[main]\nrepo1-path=/main\n[global]\nrepo1-path=/all\n", "repo1-path=/main\n");
+}
+
+static void test_options_of_one_host_are_left_out(void **state)
+{
+    (void)state;
+    expect_read(
+        "pg1-path=/data\npg2-host=db2\nlog-level-file=debug\nlock-path=/tmp\nspool-path=/tmp\ndelta=y\n"
+        "backup-standby=y\nrecovery-option=a=b\ntls-server-port=1\nlink-all=y\nprocess-max=4\n",
+        "process-max=4\n");
+}
+
+static void test_a_bad_line_is_named_by_its_number_alone(void **state)
+{
+    char file[5000] = "a=1\nrepo1-cipher-pass=" SECRET;
+    (void)state;
+    expect_refusal("/repo", "a=1\r\n\r\n" SECRET "\r\n", "line 3:");
+    expect_refusal("/repo", "repo1-s3-key-secret: " SECRET "==\n", "line 1:");
+    expect_refusal("/repo", "AWS_SECRET_ACCESS_KEY=" SECRET "\n", "line 1:");
+    expect_refusal("/repo", "=" SECRET "\n", "line 1:");
+    expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\xFF\n", "line 1:");
+    (void)memset(file + strlen(file), 'x', sizeof file - 1 - strlen(file));
+    expect_refusal("/repo", file, "line 2 is too long");
+}
+
+static void test_programs_and_further_repositories_are_refused(void **state)
+{
+    (void)state;
+    for (const char *const *name =
+             ARGUMENTS("cmd", "cmd-ssh", "repo1-host-cmd", "config", "config-include-path", "repo-path",
+                       "repo1-host", "repo2-path", "repo10-path");
+         *name != NULL; name++) {
+        expect_refusal("/repo", PHRASE("%s=" SECRET "\n", *name),
+                       PHRASE("option %s is not supported", *name));
+    }
+    expect_refusal("/repo", "repo1-cipher-pass=\n", "repo1-cipher-pass needs a value");
+    expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\rcmd=x\n", "on one line");
+    expect_refusal("/repo\ncmd=x", "", "on one line");
+}
+
+static void test_a_path_and_the_defaults(void **state)
+{
+    json_t *expected = json_pack("{s:s, s:s, s:{s:s, s:s, s:s, s:s}}", "location", "/mnt/repo", "stanza",
+                                 "main", "options", "repo1-path", "/mnt/repo", "repo1-retention-full-type",
+                                 "time", "repo1-retention-full", "14", "compress-type", "zst");
+    (void)state;
+    (void)define("/mnt/repo//", "");
+    assert_true(json_equal(definition, expected));
+    (void)define(NULL, "repo1-path=/mnt/repo\n");
+    assert_true(json_equal(definition, expected));
+    json_decref(expected);
+}
+
+static void test_the_file_overrides_the_defaults(void **state)
+{
+    const json_t *options =
+        define("/repo", "repo1-retention-full=2\ncompress-type=lz4\nrepo1-cipher-pass=" SECRET);
+    (void)state;
+    assert_string_equal(json_text_at(options, "repo1-retention-full"), "2");
+    assert_null(json_object_get(options, "repo1-retention-full-type")); /* pgBackRest then counts backups. */
+    assert_string_equal(json_text_at(options, "compress-type"), "lz4");
+    assert_string_equal(json_text_at(options, "repo1-cipher-type"), "aes-256-cbc");
+}
+
+static void test_s3(void **state)
+{
+    const json_t *options = define("s3://bucket/a/b/", S3_KEYS);
+    (void)state;
+    assert_string_equal(json_text_at(definition, "location"), "s3://bucket/a/b");
+    assert_string_equal(json_text_at(options, "repo1-type"), "s3");
+    assert_string_equal(json_text_at(options, "repo1-s3-bucket"), "bucket");
+    assert_string_equal(json_text_at(options, "repo1-path"), "/a/b");
+    assert_string_equal(json_text_at(options, "repo1-s3-endpoint"), "s3.eu-west-1.amazonaws.com");
+
+    options =
+        define("s3://bucket", "repo1-s3-region=x\nrepo1-s3-key-type=web-id\nrepo1-s3-endpoint=s3.example\n");
+    assert_string_equal(json_text_at(options, "repo1-path"), "/");
+    assert_string_equal(json_text_at(options, "repo1-s3-endpoint"), "s3.example");
+
+    expect_refusal("s3://bucket", "repo1-s3-key=a\nrepo1-s3-key-secret=" SECRET, "repo1-s3-region=");
+    expect_refusal("s3://bucket", "repo1-s3-region=x\nrepo1-s3-key-secret=" SECRET, "repo1-s3-key=");
+    expect_refusal("s3://bucket", "repo1-s3-region=x\nrepo1-s3-key=" SECRET, "repo1-s3-key-secret=");
+}
+
+static void test_the_location_overrides_the_file(void **state)
+{
+    const char *file = S3_KEYS "repo1-type=s3\nrepo1-s3-bucket=old\nrepo1-path=/old\n";
+    (void)state;
+    (void)define(NULL, file);
+    assert_string_equal(json_text_at(definition, "location"), "s3://old/old");
+    (void)define("s3://new/path", file);
+    assert_string_equal(json_text_at(definition, "location"), "s3://new/path");
+    assert_string_equal(json_text_at(define("/mnt/repo", file), "repo1-type"), "posix");
+    assert_string_equal(json_text_at(definition, "location"), "/mnt/repo");
+    (void)define(NULL, "repo1-type=azure\nrepo1-azure-container=box\nrepo1-path=/main\n");
+    assert_string_equal(json_text_at(definition, "location"), "azure://box/main");
+}
+
+static void test_bad_locations_and_stanzas(void **state)
+{
+    (void)state;
+    for (const char *const *location =
+             ARGUMENTS("", "repo", "s3://", "s3:///path", "gs://bucket", PHRASE("/%0200d", 0));
+         *location != NULL; location++) {
+        expect_refusal(*location, S3_KEYS, "--repo: expected");
+    }
+    expect_refusal("/\xFF", "", "UTF-8");
+    expect_refusal("s3://\xFF/path", S3_KEYS, "UTF-8");
+    expect_refusal(NULL, S3_KEYS, "pass --repo");
+    for (const char *const *stanza = ARGUMENTS("", "a b", "a;b", "../a", "\xFF", PHRASE("%064d", 0));
+         *stanza != NULL; stanza++) {
+        assert_null(define_stanza("/repo", *stanza, ""));
+        assert_non_null(strstr(err.message, "stanza"));
+    }
+    assert_non_null(define_stanza("/repo", PHRASE("Main_1-%056d", 0), ""));
+}
+
+/* It may come from another agent, and not from a file. */
+static void test_a_definition_is_checked_again(void **state)
+{
+    (void)state;
+    for (const char *const *options =
+             ARGUMENTS("{\"pg1-path\": \"/x\"}", "{\"a\": 1}", "{\"a\": \"b\\nc=d\"}", "{\"[a]\": \"b\"}");
+         *options != NULL; options++) {
+        json_t *other = json_loads(PHRASE("{\"stanza\": \"main\", \"options\": %s}", *options), 0, NULL);
+        assert_int_equal(repository_check(other, &err), ERR_INVALID);
+        assert_non_null(strstr(err.message, "the option"));
+        json_decref(other);
+    }
+    assert_int_equal(repository_check(NULL, &err), ERR_INVALID);
+}
+
+static void test_the_id_depends_on_the_values_and_not_on_their_order(void **state)
+{
+    char first[REPOSITORY_ID_SIZE], id[REPOSITORY_ID_SIZE];
+    (void)state;
+    (void)define("/repo", "a=1\nrepo1-cipher-pass=one\n");
+    assert_true(repository_is_id(repository_id(definition, first)));
+    (void)define("/repo", "repo1-cipher-pass=one\na=1\n");
+    assert_string_equal(repository_id(definition, id), first);
+    (void)define("/repo", "repo1-cipher-pass=two\na=1\n");
+    assert_string_not_equal(repository_id(definition, id), first);
+
+    assert_false(repository_is_id(first + 1));
+    assert_false(repository_is_id(PHRASE("%s0", first)));
+    assert_false(repository_is_id(PHRASE("../%s", first + 3)));
+}
+
+static void test_keys_are_hidden_in_messages(void **state)
+{
+    char text[] = "eu-west-1: AKIAEXAMPLE/" SECRET SECRET " token1 phrase the end";
+    (void)state;
+    (void)define("s3://bucket",
+                 S3_KEYS "repo1-s3-token=token1\nrepo1-cipher-pass=phrase\nrepo1-azure-key=the\n");
+    repository_hide_secrets(definition, text);
+    assert_string_equal(text, "eu-west-1: ***********/**************************** ****** ****** the end");
+}
+
+static void test_only_the_exact_archive_command_is_owned(void **state)
+{
+    char own[PHRASE_SIZE];
+    (void)state;
+    assert_string_equal(repository_archive_command("/var/lib/a", "main", own),
+                        "pgbackrest --config=/var/lib/a/pgbackrest.conf --stanza=main archive-push %p");
+    assert_true(repository_owns_command("/var/lib/a", own));
+    assert_false(repository_owns_command("/var/lib/b", own));
+    for (const char *const *other = ARGUMENTS("", "pgbackrest --stanza=main archive-push %p",
+                                              PHRASE("%s && true", own), PHRASE("true; %s", own));
+         *other != NULL; other++) {
+        assert_false(repository_owns_command("/var/lib/a", *other));
+    }
+    assert_true(repository_owns_command("/a", repository_archive_command("/a", "Other_2", own)));
+    assert_false(repository_owns_command("/a", repository_archive_command("/a", "main;true", own)));
+    assert_false(repository_owns_command("/a b", repository_archive_command("/a b", "main", own)));
+}
+
+#define TEST(name) cmocka_unit_test_teardown(name, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_file_from_any_editor),
+        TEST(test_only_the_global_section_and_the_stanza_count),
+        TEST(test_the_stanza_overrides_the_global_section_in_any_order),
+        TEST(test_options_of_one_host_are_left_out),
+        TEST(test_a_bad_line_is_named_by_its_number_alone),
+        TEST(test_programs_and_further_repositories_are_refused),
+        TEST(test_a_path_and_the_defaults),
+        TEST(test_the_file_overrides_the_defaults),
+        TEST(test_s3),
+        TEST(test_the_location_overrides_the_file),
+        TEST(test_bad_locations_and_stanzas),
+        TEST(test_a_definition_is_checked_again),
+        TEST(test_the_id_depends_on_the_values_and_not_on_their_order),
+        TEST(test_keys_are_hidden_in_messages),
+        TEST(test_only_the_exact_archive_command_is_owned),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
