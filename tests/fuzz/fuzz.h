@@ -34,6 +34,10 @@ void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent 
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */
 void fuzz_drift(const uint8_t *bytes, size_t length);    /* Access rules, or a value of a parameter. */
 void fuzz_timestamp(const uint8_t *bytes, size_t length); /* The time of a scheduled switchover. */
+/* A line each for --repo and the stanza, and then the file of --repo-config. */
+void fuzz_repository(const uint8_t *bytes, size_t length);
+/* Separated by "|": pgBackRest's info, its listing of the archive, a timeline, and its history file. */
+void fuzz_catalog(const uint8_t *bytes, size_t length);
 void fuzz_probe(const uint8_t *bytes,
                 size_t length); /* What a server answers to a probe, as COPY writes it. */
 void fuzz_answers(const uint8_t *bytes,

@@ -33,6 +33,8 @@ static const struct target {
     {"passfile", fuzz_passfile, NULL},
     {"agent", fuzz_agent, NULL},
     {"setup", fuzz_setup, NULL},
+    {"repository", fuzz_repository, NULL},
+    {"catalog", fuzz_catalog, NULL},
     {"drift", fuzz_drift, NULL},
     {"timestamp", fuzz_timestamp, NULL},
     {"probe", fuzz_probe, NULL},

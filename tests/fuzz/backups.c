@@ -1,0 +1,88 @@
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/backup/catalog.h"
+#include "base/json_stream.h"
+#include "base/text.h"
+#include "cluster/repository.h"
+#include "tests/fuzz/fuzz.h"
+
+/* Ends *@rest at @separator, and returns what was before it. */
+static char *take(char **rest, const char *separator)
+{
+    char *part = *rest, *end = part + strcspn(part, separator);
+    *rest = end + (*end != '\0');
+    *end = '\0';
+    return part;
+}
+
+/* In a configuration file, no option of a definition may turn into another, or into a section. */
+static void check_lines(const json_t *definition)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(json_object_get(definition, "options"), name, value)
+    {
+        assert(*name != '\0' && strpbrk(name, "[]#= \r\n") == NULL && strstr(name, "cmd") == NULL);
+        assert(json_string_length(value) > 0 && strpbrk(json_string_value(value), "\r\n") == NULL);
+    }
+}
+
+void fuzz_repository(const uint8_t *bytes, size_t length)
+{
+    char *text = strndup((const char *)bytes, length), *file = text;
+    const char *location = take(&file, "\n"), *stanza = take(&file, "\n");
+    char id[REPOSITORY_ID_SIZE], command[PHRASE_SIZE];
+    json_t *options = json_object(), *definition = NULL;
+    struct error err;
+    if (repository_read_options(file, stanza, options, &err) == ERR_OK) {
+        definition =
+            repository_define(*location != '\0' ? location : NULL, stanza, json_incref(options), &err);
+    }
+    if (definition != NULL) {
+        const char *secret = json_text_at(options, "repo1-s3-key-secret");
+        check_lines(definition);
+        assert(repository_is_id(repository_id(definition, id)));
+        assert(repository_owns_command("/state", repository_archive_command("/state", stanza, command)));
+        repository_hide_secrets(definition, file);
+        assert(strlen(secret) < 4 || strchr(secret, '*') != NULL || strstr(file, secret) == NULL);
+    }
+    json_decref(definition);
+    json_decref(options);
+    free(text);
+}
+
+static void check_backup(const struct catalog *catalog, const struct backup *backup)
+{
+    char name[WAL_FILE_SIZE];
+    struct position start;
+    const uint64_t missing = catalog_find_missing(catalog, backup->first.lsn),
+                   end = catalog_find_end(catalog);
+    assert(missing == backup->first.lsn || (missing > backup->first.lsn && missing <= end));
+    assert(!catalog_is_usable(catalog, backup) || (missing >= end && missing >= backup->end.lsn));
+    (void)catalog_name_segment(catalog, backup->first.lsn, name);
+    const bool is_segment = catalog_parse_segment(catalog, name, &start);
+    assert(is_segment && start.lsn == backup->first.lsn);
+}
+
+void fuzz_catalog(const uint8_t *bytes, size_t length)
+{
+    char *text = strndup((const char *)bytes, length), *history = text;
+    json_t *info = json_loads(take(&history, "|"), 0, NULL);
+    const char *listing = take(&history, "|");
+    const uint32_t timeline = (uint32_t)strtoul(take(&history, "|"), NULL, 10);
+    struct catalog catalog;
+    (void)history_is_of_restore(history);
+    if (catalog_read_info(info, &catalog)) {
+        catalog_read_segments(&catalog, listing);
+        catalog_read_history(&catalog, timeline, history);
+        assert(catalog_find_end(&catalog) % catalog.segment_bytes == 0);
+        for (size_t i = 0; i < catalog.n_backups; i++) {
+            check_backup(&catalog, &catalog.backups[i]);
+        }
+    }
+    catalog_release(&catalog);
+    json_decref(info);
+    free(text);
+}
