@@ -17,7 +17,7 @@ Summary: Automatic failover controller for PostgreSQL
 License: Unspecified
 Requires(pre): shadow-utils
 Requires: coreutils findutils gawk grep polkit sed util-linux
-Recommends: nftables
+Recommends: nftables pgbackrest
 Provides: %(awk '{ sub(/-.*/, "", $2); printf "bundled(%%s) = %%s ", $1, $2 }' '%{tree}/usr/share/doc/pgregent/bundled')
 
 %description

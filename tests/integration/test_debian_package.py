@@ -116,6 +116,10 @@ def test_lintian_finds_no_error():
     output("lintian", "--allow-root", "--fail-on", "error", packages.built())
 
 
+def test_backups_need_no_further_package():
+    assert "pgbackrest" in output("dpkg-deb", "--field", packages.built(), "Recommends").strip().split(", ")
+
+
 def test_hosts_need_no_libraft(files):
     assert "raft" not in output("dpkg-deb", "--field", packages.built(), "Depends")
     assert "raft (= 0.22.1-" in output("dpkg-deb", "--field", packages.built(), "Built-Using")
