@@ -17,6 +17,8 @@ int run_restore(struct cli *cli);
 int offer_repository(const struct cli *cli, char *target, size_t size);
 /* Removes it again if it is new, for a command that has come to nothing. */
 void offer_withdraw(void);
+/* Do the options differ from the repository that this host uses? */
+bool offer_is_new(void);
 
 /* --- setup.c */
 

@@ -141,6 +141,11 @@ int offer_repository(const struct cli *cli, char *target, size_t size)
     return EXIT_DONE;
 }
 
+bool offer_is_new(void)
+{
+    return offered != NULL;
+}
+
 void offer_withdraw(void)
 {
     if (offered != NULL) {

@@ -157,6 +157,7 @@ int run_backup_setup(struct cli *cli)
     if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
         show_plan(cli, plan);
     }
+    (void)json_object_set_new(plan, "changes_repository", json_boolean(offer_is_new()));
     if (exit_code == EXIT_DONE && is_dry_run && !print_answer(cli, plan)) {
         say("nothing was changed (--dry-run)\n");
     }
