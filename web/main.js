@@ -1,5 +1,6 @@
 // Puts the page together. "#/NAME" shows one cluster and "#/" all of them.
 import { takeToken } from "./api.js";
+import { backups, restore } from "./backups.js";
 import { dialogs } from "./dialogs.js";
 import { byId, h, tag, update } from "./dom.js";
 import { time } from "./format.js";
@@ -59,8 +60,10 @@ function clusterPage(cluster) {
     facts(cluster),
     problems(cluster, details && details.explanation),
     tag("div.columns", { "data-key": "columns" },
-      h("div.stack", sites(cluster), topology(cluster), details && [timeline(details), events(details)]),
-      h("div.stack", details && controllers(cluster, details), poolers(cluster), slots(cluster), archive(cluster))));
+      h("div.stack", restore(cluster), sites(cluster), topology(cluster),
+        details && [timeline(details), events(details)]),
+      h("div.stack", details && controllers(cluster, details), backups(cluster), poolers(cluster), slots(cluster),
+        archive(cluster))));
 }
 
 function render() {

@@ -1,4 +1,5 @@
 // A cluster's condition in a few words, and its problems.
+import { isBeingRestored } from "./backups.js";
 import { h, tag } from "./dom.js";
 import { count, recoveryTitle } from "./format.js";
 import { withCommands } from "./widgets.js";
@@ -46,6 +47,9 @@ export function condition(cluster) {
   const levels = groups(cluster).map(({ cause, consequences }) => gravestLevel([cause, ...consequences]));
   if (cluster.leader === null) {
     return { tone: "error", text: "No leader" };
+  }
+  if (isBeingRestored(cluster)) {
+    return { tone: levels.includes("error") ? "error" : "warning", text: "Restore in progress" };
   }
   if (cluster.recovery && isUnsettled(cluster)) {
     const isBlocked = (cluster.problems || []).some((it) => BLOCKED_CODES.includes(it.reason_code || ""));

@@ -28,6 +28,8 @@ interface Cluster {
   path?: { state: string; reason: string | null; frontends: FrontendTest[] };
   slots?: Slot[] | null;
   archive?: Archive | null;
+  backups?: Backups | null;
+  restore?: Restore | null;
   pause?: object | null;
 }
 
@@ -116,6 +118,38 @@ interface Archive {
   failing: boolean | null;
   inherited: number;
   gap: { first: string; last: string; files: number; reason: string } | null;
+}
+
+interface Progress {
+  node: string;
+  phase: string | null;
+  percent: number | null;
+}
+
+interface Backups {
+  location: string;
+  retention: string;
+  restorable_from: string | null;
+  restorable_until: string | null;
+  newest_backup: string | null;
+  proven: { time: string } | null;
+  running: (Progress & { task: string }) | null;
+  last: Record<"survey" | "backup" | "proof", { problem: Reason | null } | null>;
+}
+
+interface Restore extends Progress {
+  state: string;
+  operator: string;
+  time: string;
+  target: string;
+  backup: string;
+  beside: boolean;
+  confirmed: boolean;
+  waits_for: string | null;
+  last_commit: string | null;
+  socket_dir: string | null;
+  port: number | null;
+  problem: Reason | null;
 }
 
 interface Recovery {
