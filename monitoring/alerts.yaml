@@ -181,6 +181,33 @@ groups:
           summary: The primary of {{ $labels.cluster }} cannot archive WAL
           description: Read the archive_command's errors in the PostgreSQL log.
 
+      - alert: PgregentBackupStale
+        expr: max by (job, cluster) (pgregent_backup_stale and on (job, instance) pgregent_leader == 1) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no recent backup that can be restored
+          description: >-
+            Run "pgregent status {{ $labels.cluster }}" for the cause, then "pgregent backup now {{ $labels.cluster }}".
+
+      - alert: PgregentBackupUnproven
+        expr: max by (job, cluster) (pgregent_backup_unproven and on (job, instance) pgregent_leader == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The test restore of {{ $labels.cluster }} has failed or is overdue
+          description: >-
+            Run "pgregent status {{ $labels.cluster }}" for the cause, then "pgregent backup prove {{ $labels.cluster }}".
+
+      # A failed backup is repeated after 10 minutes.
+      - alert: PgregentBackupFailing
+        expr: max by (job, cluster) (pgregent_backup_failing and on (job, instance) pgregent_leader == 1) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The backups of {{ $labels.cluster }} fail, or its repository cannot be read
+          description: Run "pgregent status {{ $labels.cluster }}" for the cause.
+
       - alert: PgregentConfigDrift
         expr: max by (job, cluster, node) (pgregent_config_drift and on (job, instance) pgregent_leader == 1) > 0
         for: 30m

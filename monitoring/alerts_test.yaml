@@ -386,6 +386,69 @@ tests:
               summary: The primary of main cannot archive WAL
               description: Read the archive_command's errors in the PostgreSQL log.
 
+  - name: PgregentBackupStale
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x27
+      - series: pgregent_leader{job="pgregent",instance="c2"}
+        values: 0x27
+      - series: pgregent_backup_stale{job="pgregent",instance="c1",cluster="main"}
+        values: 0x9 1x17
+      - series: pgregent_backup_stale{job="pgregent",instance="c2",cluster="main"}
+        values: 1x27
+    alert_rule_test:
+      - {eval_time: 24m30s, alertname: PgregentBackupStale}
+      - eval_time: 25m
+        alertname: PgregentBackupStale
+        exp_alerts:
+          - exp_labels: {severity: critical, job: pgregent, cluster: main}
+            exp_annotations:
+              summary: Cluster main has no recent backup that can be restored
+              description: Run "pgregent status main" for the cause, then "pgregent backup now main".
+
+  - name: PgregentBackupUnproven
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x17
+      - series: pgregent_leader{job="pgregent",instance="c2"}
+        values: 0x17
+      - series: pgregent_backup_unproven{job="pgregent",instance="c1",cluster="main"}
+        values: 0x9 1x7
+      - series: pgregent_backup_unproven{job="pgregent",instance="c2",cluster="main"}
+        values: 1x17
+    alert_rule_test:
+      - {eval_time: 14m30s, alertname: PgregentBackupUnproven}
+      - eval_time: 15m
+        alertname: PgregentBackupUnproven
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main}
+            exp_annotations:
+              summary: The test restore of main has failed or is overdue
+              description: Run "pgregent status main" for the cause, then "pgregent backup prove main".
+
+  - name: PgregentBackupFailing
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x42
+      - series: pgregent_leader{job="pgregent",instance="c2"}
+        values: 0x42
+      - series: pgregent_backup_failing{job="pgregent",instance="c1",cluster="main"}
+        values: 0x9 1x32
+      - series: pgregent_backup_failing{job="pgregent",instance="c2",cluster="main"}
+        values: 1x42
+    alert_rule_test:
+      - {eval_time: 39m30s, alertname: PgregentBackupFailing}
+      - eval_time: 40m
+        alertname: PgregentBackupFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main}
+            exp_annotations:
+              summary: The backups of main fail, or its repository cannot be read
+              description: Run "pgregent status main" for the cause.
+
   - name: PgregentConfigDrift
     interval: 1m
     input_series:

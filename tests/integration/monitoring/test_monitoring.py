@@ -311,7 +311,8 @@ def test_metrics_are_well_formed_and_documented(watched):
     names = re.findall(r"^# TYPE (\S+)", text, re.MULTILINE)
     assert len(names) == len(set(names))
     assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == {
-        "pgregent_site_loss_survived"}  # This group has no sites.
+        "pgregent_site_loss_survived",  # This group has neither sites nor backups.
+        "pgregent_backup_stale", "pgregent_backup_unproven", "pgregent_backup_failing"}
     page = (ROOT / "docs/monitoring.md").read_text()
     assert [name for name in names if f"`{name.removeprefix('pgregent_')}`" not in page] == []
 
@@ -329,7 +330,8 @@ def test_every_query_of_the_dashboard_gives_data(watched):
             selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", expand(variable["query"])).groups()
             [variables[variable["name"]]] = watched.prometheus.ask(f"label/{label}/values", **{"match[]": selector})
     assert variables["cluster"] == "main"
-    for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
+    panels = [panel for panel in dashboard["panels"] if "backups" not in panel["title"].lower()]  # test_restorable.py
+    for target in (target for panel in panels for target in panel["targets"]):
         for labels, _ in watched.prometheus.wait_result(expand(target["expr"])):
             assert set(re.findall(r"\{\{(\w+)\}\}", target["legendFormat"])) <= set(labels), target
 
