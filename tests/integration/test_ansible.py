@@ -5,6 +5,7 @@ import shutil
 import subprocess
 
 import pytest
+import yaml
 
 from lab import packages, postgres
 from lab.client import Client
@@ -13,6 +14,7 @@ from lab.controllers import ROOT
 from lab.guides import adapt, blocks
 from lab.installation import LEDGER, PASSWORD, POOLED_DSN, ask
 from lab.machines import Machine, wait_until_healthy
+from lab.repositories import S3
 from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
 from lab.writer import check
@@ -24,6 +26,7 @@ NEW_LINE, ADD = blocks("ansible.md", "Add a host")
 REMOVE, = blocks("ansible.md", "Remove or replace a host")
 CHECK, = blocks("ansible.md", "What a run does")
 SITES, = blocks("ansible.md", "Variables")
+BACKUPS, = blocks("ansible.md", "Backups")
 PLAY = PLAY.strip()
 TOKEN = re.compile(r":7434/\d+/[0-9a-f]{32}")
 VIP = "10.0.0.100"
@@ -161,6 +164,44 @@ def test_sites_a_failed_join_and_an_upgrade(lab):
     assert changes(output) == {"db1": 0, "db2": 0, "witness": 1}
     assert "db2 still runs the programs" in output and "Put this host into site south" in output
     assert "south" not in witness.path("/etc/pgregent/pgregent.yaml").read_text()
+
+
+@pytest.mark.needs("s3")
+@pytest.mark.on_request
+def test_backups(lab):
+    db1, db2, _ = machines = [Machine(lab, f"db{n}", f"10.0.0.{10 + n}") for n in range(1, 4)]
+    control, repository = prepare(lab, machines, packages.built()), S3(lab)
+    for machine in machines:
+        repository.attach(machine)
+    write_inventory(control, HOSTS)
+    (control.directory / "group_vars").mkdir()
+    options = {name: value for name, value in S3.settings.items() if "-key" not in name}
+
+    def wish(**more):
+        control.write("group_vars/pgregent.yml", yaml.safe_dump(yaml.safe_load(BACKUPS) | {
+            "vault_s3_key": S3.KEY, "vault_s3_secret": S3.SECRET, "pgregent_backup_options": options, **more}))
+
+    wish(pgregent_backup_options=S3.settings)
+    assert "belong in pgregent_backup_keys" in control.run(PLAY, expect=FAILED)
+    wish()
+    output = control.run(f"{PLAY} -vvvv")
+    backups = db2.status()["backups"]
+    assert backups["restorable_from"] and backups["retention"] == "30 days" and "T03:30" in backups["at"]
+    assert repository.files("backup/")
+    assert changes(control.run(PLAY)) == {"db1": 0, "db2": 0, "db3": 0}
+
+    wish(pgregent_backup_prove_every=0, pgregent_backup_options=options | {"process-max": 2})
+    checked = control.run(CHECK)
+    assert changes(checked) == {"db1": 1, "db2": 0, "db3": 0} and '["repository", "prove_every"]' in checked
+    assert db2.status()["backups"]["prove_every_seconds"] > 0
+    assert changes(control.run(f"{PLAY} --limit db2")) == {"db2": 1}
+    assert db2.status()["backups"]["prove_every_seconds"] == 0
+    assert "process-max=2" in db1.path("/var/lib/pgregent-agent/pgbackrest.conf").read_text()
+    assert changes(control.run(f"{CHECK.strip()} --limit db3")) == {"db3": 0}
+
+    assert "AnsiballZ_pgregent_backup" not in output
+    assert not any(S3.SECRET in text for text in (output, checked, *(it.run("journalctl --all") for it in machines)))
+    assert not db1.run(f"grep -rls {S3.SECRET} /root /tmp /etc/pgregent /var/lib/pgregent", expect=None)
 
 
 @pytest.mark.needs("portable")

@@ -22,6 +22,19 @@
         name: nftables
       when: pgregent_needs_nftables | bool
 
+    - name: Look for pgBackRest
+      ansible.builtin.stat:
+        path: /usr/bin/pgbackrest
+        get_checksum: false
+      register: pgregent_pgbackrest
+      when: pgregent_needs_pgbackrest | bool
+
+    - name: Install pgBackRest
+      ansible.builtin.apt:
+        name: pgbackrest
+        update_cache: true
+      when: pgregent_needs_pgbackrest | bool and not pgregent_pgbackrest.stat.exists
+
     - name: Install pgregent
       ansible.builtin.apt:
         deb: "{{ pgregent_package_copy }}"

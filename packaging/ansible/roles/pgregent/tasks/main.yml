@@ -11,6 +11,13 @@
       The play's hosts must be in the group {{ pgregent_group }}, pgregent_package must name a .deb or .rpm file,
       and pgregent_postgresql_version must be set.
 
+- name: Check that no key would be logged
+  ansible.builtin.assert:
+    quiet: true
+    that: pgregent_backup_options | select('search', '-(key|secret|token)$|-pass') | list == []
+    fail_msg: Keys and passphrases belong in pgregent_backup_keys, not in pgregent_backup_options.
+  when: pgregent_has_backups | bool
+
 # Also those that --limit or serial leave out: any of them may have the cluster.
 - name: Look at each host of the group  # noqa: run-once[task]
   pgregent_info:
@@ -57,3 +64,24 @@
   loop_control:
     loop_var: pgregent_turn
     label: "{{ pgregent_turn.host }}"
+
+- name: Set up the backups, from one database host
+  pgregent_backup:
+    cluster: "{{ pgregent_cluster }}"
+    repo: "{{ pgregent_backup_repo }}"
+    options: "{{ pgregent_backup_options }}"
+    keys: "{{ pgregent_backup_keys }}"
+    stanza: "{{ pgregent_backup_stanza }}"
+    keep: "{{ pgregent_backup_keep | string }}"
+    every: "{{ pgregent_backup_every | string }}"
+    at: "{{ pgregent_backup_at }}"
+    full_every: "{{ pgregent_backup_full_every }}"
+    prove_every: "{{ pgregent_backup_prove_every | string }}"
+  vars:
+    ansible_pipelining: true  # Otherwise the keys travel in a file.
+    pgregent_witnesses: >-
+      {{ ansible_play_batch | map('extract', hostvars) | map(attribute='pgregent_witness', default=false)
+         | map('bool') | list }}
+  when:
+    - pgregent_needs_pgbackrest | bool
+    - inventory_hostname == ansible_play_batch[pgregent_witnesses.index(false)]

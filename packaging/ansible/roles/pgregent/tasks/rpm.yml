@@ -18,6 +18,12 @@
     creates: /usr/sbin/nft
   when: pgregent_needs_nftables | bool
 
+- name: Install pgBackRest  # noqa: command-instead-of-module
+  ansible.builtin.command:
+    cmd: dnf install --assumeyes pgbackrest
+    creates: /usr/bin/pgbackrest
+  when: pgregent_needs_pgbackrest | bool
+
 - name: Install pgregent
   when: not (ansible_check_mode and pgregent_copy is changed)
   environment:
