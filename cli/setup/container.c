@@ -207,8 +207,8 @@ static int attempt(struct cli *cli, const struct container *container)
     }
     say("%s of cluster %s is set up and started\n", container->name, container->cluster);
     /* Last, because a silent peer must not delay the start. */
-    return container_check_origin(container, setup.bundle.system_identifier, container_ask_peers(container),
-                                  &err) == ERR_OK
+    return container_check_origin(container, bundle_first_identifier(&setup.bundle),
+                                  container_ask_peers(container), &err) == ERR_OK
                ? EXIT_DONE
                : setup_complain(&err);
 }

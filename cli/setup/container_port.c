@@ -68,7 +68,7 @@ static const char *on_inquiry(void *data)
     struct setup setup;
     setup_init(&setup);
     int rv = setup_load(&setup, NULL);
-    const char *identifier = rv == ERR_OK ? setup.bundle.system_identifier : "";
+    const char *identifier = rv == ERR_OK ? bundle_first_identifier(&setup.bundle) : "";
     return rv == ERR_OK || rv == ERR_NOT_FOUND
                ? keep_memory(json_dumps(container_describe(port->container, identifier), 0))
                : NULL;

@@ -40,6 +40,7 @@ static int draft_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
         return rv;
     }
     *ret_bundle = origin.bundle;
+    ret_bundle->first_identifier = container_is_here() ? bundle_first_identifier(&setup->bundle) : NULL;
     ret_bundle->endpoints = endpoints_of(group);
     ret_bundle->expires_s = (clock_wall_ms() + (int64_t)lifetime_ms + 999) / 1000;
     if (bundle_encode(ret_bundle) == NULL) {

@@ -115,6 +115,7 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
     ret_bundle->vip = json_string_value(json_object_get(json, "vip"));
     ret_bundle->clients = json_string_value(json_object_get(json, "clients"));
     ret_bundle->direct_method = json_string_value(json_object_get(json, "direct_method"));
+    ret_bundle->first_identifier = json_string_value(json_object_get(json, "first_identifier"));
     if (failed != 0) {
         return error_set(err, ERR_INVALID, "it is damaged: %s", why.text);
     }
@@ -125,6 +126,11 @@ int bundle_decode(json_t *json, struct bundle *ret_bundle, struct error *err)
 const char *bundle_file(const struct bundle *bundle, const char *name)
 {
     return json_string_value(json_object_get(bundle->files, name));
+}
+
+const char *bundle_first_identifier(const struct bundle *bundle)
+{
+    return bundle->first_identifier != NULL ? bundle->first_identifier : bundle->system_identifier;
 }
 
 int bundle_parse(const char *text, struct bundle *ret_bundle, struct error *err)
@@ -149,8 +155,9 @@ json_t *bundle_encode(const struct bundle *bundle)
     if (json_object_size(bundle->declared) > 0) {
         (void)json_object_set(json, "declared", bundle->declared);
     }
-    (void)json_object_update_new(json, json_pack("{s:s*, s:s*, s:s*}", "vip", bundle->vip, "clients",
-                                                 bundle->clients, "direct_method", bundle->direct_method));
+    (void)json_object_update_new(json, json_pack("{s:s*, s:s*, s:s*, s:s*}", "vip", bundle->vip, "clients",
+                                                 bundle->clients, "direct_method", bundle->direct_method,
+                                                 "first_identifier", bundle->first_identifier));
     if (bundle->acks > 1) {
         (void)json_object_set_new(json, "acks", json_integer(bundle->acks));
     }

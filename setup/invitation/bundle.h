@@ -32,6 +32,7 @@ struct bundle {
     const char *origin_address;
     int origin_port, version;
     const char *system_identifier;
+    const char *first_identifier; /* Only between containers. NULL: the same. */
     json_t *settings; /* Those of its configuration files that suit any host. */
     json_t *
         declared; /* The same for its declared parameters, until the controllers send this node's. May be NULL. */
@@ -46,5 +47,7 @@ int bundle_parse(const char *text, struct bundle *ret_bundle, struct error *err)
 /* NULL if a member is not UTF-8. */
 json_t *bundle_encode(const struct bundle *bundle);
 const char *bundle_file(const struct bundle *bundle, const char *name);
+/* The system identifier at the cluster's founding, by which volumes know each other. A restore may bring another. */
+const char *bundle_first_identifier(const struct bundle *bundle);
 
 #endif
