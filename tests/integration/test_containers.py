@@ -8,6 +8,7 @@ import pytest
 
 from lab import guides, hosts, images, installation
 from lab.containers import Compose
+from lab.repositories import S3
 from lab.waits import wait_for
 
 pytestmark = pytest.mark.needs("image")
@@ -148,7 +149,7 @@ def test_a_wrong_edit_and_a_restore(lab):
     def ask(statement):
         return installation.ask(compose.application, compose.dsn, statement)
 
-    (dump,), (restore,) = lines("Back up and restore")
+    (dump,), (restore,) = lines("Dumps")
     wait_for(lambda: ask("SELECT 1"), "app can log in", every=0.2)
     ask("CREATE TABLE kept AS SELECT generate_series(1, 100) AS n")
     rows = ask("SELECT sum(n) FROM kept")
@@ -164,6 +165,66 @@ def test_a_wrong_edit_and_a_restore(lab):
     enter(compose, restore)
     compose.wait_healthy()
     assert wait_for(lambda: ask("SELECT sum(n) FROM kept"), "app can log in", every=0.2) == rows
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.needs("s3")
+@pytest.mark.on_request
+def test_backups_outlive_all_volumes(lab):
+    compose, repository = Compose(lab), S3(lab)
+    db1, _, db3 = compose.containers
+    set_up, restore, restore_anew = (block.replace("\\\n", "") for block in guides.blocks(PAGE, "Back up and restore"))
+    repository.attach_containers(compose)
+    (compose.directory / "secrets/repo").write_text("".join(f"{name}={value}\n" for name, value in S3.settings.items()))
+
+    def ask(statement):
+        return installation.ask(compose.application, compose.dsn, statement)
+
+    def wait_rows(count):
+        compose.wait_healthy()
+        assert wait_for(lambda: ask("SELECT count(*) FROM kept"), "app can log in", every=0.2) == count
+
+    def back_up():
+        db1.run("pgregent backup now")
+        status = db1.status()
+        last = status["backups"]["last"]["backup"]
+        assert last["node"] != status["primary"] and not last["remark"], last
+
+    compose.up()
+    compose.wait_healthy()
+    enter(compose, set_up)
+    compose.wait_healthy()
+    back_up()
+    ask("CREATE TABLE kept AS SELECT generate_series(1, 100) AS n")
+    target = ask("SELECT clock_timestamp()::text")
+    ask("DROP TABLE kept")
+    assert "the copy is ready" in enter(compose, guides.adapt(restore, {"2027-01-31 14:05:00+01": target}))
+    db1.run("pgregent restore --confirm")
+    wait_rows(100)
+    ask("DELETE FROM kept WHERE n > 50")
+    back_up()
+
+    compose.stop()
+    for container in compose.containers:
+        container.empty_volume()
+    compose.up()
+    compose.wait_healthy()
+    enter(compose, restore_anew)
+    wait_rows(50)
+
+    # The other volumes were set up with another system identifier than the one that it finds now.
+    db3.stop()
+    db3.empty_volume()
+    compose.up()
+    compose.wait_healthy()
+    wait_for(lambda: db1.status()["backups"]["pending_nodes"] == [], "db3 has the repository", every=0.5)
+    back_up()
+    db3.stop()
+    db3.start()
+    wait_rows(50)
+    assert len({it.run("grep -o '\"system_identifier\": *\"[0-9]*' /etc/pgregent/setup.json")
+                for it in compose.containers}) == 1
+    assert "another cluster" not in db3.log
 
 
 def pid_of(container, name):

@@ -127,6 +127,13 @@ class S3(Repository):
         machine.run(f"cat >{self.CA_FILE}; echo '{self.host.address} {self.NAME}' >>/etc/hosts",
                     typed=self._certificate.read_text())
 
+    def attach_containers(self, compose):
+        """Before they start. The certificate is where an image on top of the shipped one would have it."""
+        compose.lab.names.set(self.NAME, self.host.address)
+        path = compose.programs / self.CA_FILE.lstrip("/")
+        path.parent.mkdir(parents=True)
+        path.write_text(self._certificate.read_text())
+
     def files(self, prefix=""):
         names, query = [], {"list-type": "2", "prefix": f"{self.FOLDER}/{prefix}"}
         while True:
