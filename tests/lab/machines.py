@@ -253,6 +253,13 @@ class Machine(Queries):
             self._resize(space.f_blocks * space.f_frsize)
             ballast.unlink()
 
+    @contextlib.contextmanager
+    def nearly_full_disk(self, free_mb):
+        space = os.statvfs(self._place)
+        self._resize((space.f_blocks - space.f_bfree) * space.f_frsize + (free_mb << 20))
+        yield
+        self._resize(space.f_blocks * space.f_frsize)
+
     def _resize(self, size):
         subprocess.run(["mount", "-o", f"remount,size={size}", self._place], check=True)
 

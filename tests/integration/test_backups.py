@@ -1,0 +1,150 @@
+"""`pgregent backup` on a real installation: the schedule, the proof, and a repository that is damaged."""
+import datetime
+import json
+import socket
+import ssl
+
+import pytest
+
+from lab.backups import REFUSED, BackedUp, Shared, now, read_ledger
+from lab.waits import wait_for
+
+pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.timeout(600)]
+
+
+def make_site(lab):
+    site = BackedUp(lab)
+    site.set_up()
+    site.wait_status(lambda status: status["backups"]["proven"], "the first backup is proven")
+    return site
+
+
+@pytest.fixture(name="shared", scope="module")
+def fixture_shared():
+    with Shared(make_site) as shared:
+        yield shared
+
+
+@pytest.fixture(name="site")
+def fixture_site(shared, request):
+    yield from shared.lend(request)
+
+
+def archive_a_segment(site):
+    """Returns its name in the repository."""
+    site.write()
+    name = site.wait_healthy().value("SELECT 'x' || pg_walfile_name(pg_switch_wal() - 1)")[1:]
+    return wait_for(lambda: [path for path in site.repository.files("archive/")
+                             if f"/{name}-" in path and not path.endswith(".tmp")], f"{name} is archived")[0]
+
+
+def check_failed_proof_is_made_good(site, cause):
+    began = now()
+    output = site.cli("backup prove", expect=1)
+    assert cause in output and "HINT" in output, output
+    problem = site.problems()["backup_unproven"]
+    assert cause in problem["detail"] and problem["hint"]
+    site.wait_backup_after(began)
+    assert site.backups()[-1]["type"] == "full"
+    site.wait_status(lambda status: not status["backups"]["last"]["proof"]["problem"], "the new backup is proven")
+    assert not any(code.startswith("backup_") for code in site.problems())
+
+
+def test_a_damaged_backup_fails_the_proof_and_is_replaced(site):
+    site.cli("backup now --full")
+    label = site.backups()[-1]["label"]
+    site.repository.damage(max(site.repository.files(f"backup/main/{label}/"),
+                               key=lambda name: len(site.repository.read(name))))
+    check_failed_proof_is_made_good(site, f"could not restore the backup {label}")
+
+
+def test_a_damaged_wal_file_fails_the_proof_and_a_restore(site):
+    site.cli("backup now")
+    path = archive_a_segment(site)
+    name = path.rsplit("/", 1)[1][:24]
+    site.repository.damage(path)
+    last = site.pass_moment()
+    for target in "latest", last:
+        assert name in site.cli(f"restore --to {target} --yes", expect=1)
+    site.cli("restore --cancel")
+    assert site.take_moment().ids > last.ids
+    check_failed_proof_is_made_good(site, name)
+
+
+def test_a_gap_is_refused_and_followed_by_a_backup(site):
+    site.cli("backup now")
+    before = site.pass_moment()
+    archive_a_segment(site)
+    path = archive_a_segment(site)
+    name = path.rsplit("/", 1)[1][:24]
+    later = now() + datetime.timedelta(seconds=1)
+    wait_for(lambda: now() > later, "the next second, since the repository knows no finer times")
+    after, began = site.pass_moment(), now()
+    site.repository.remove(path)
+    for target in after, "latest":
+        assert f"the archive lacks {name}" in site.cli(f"restore --to {target} --yes", expect=REFUSED)
+    copy = site.json(f"restore --to {before} --beside")
+    assert read_ledger(site[copy["node"]], copy["port"]) == before.ids
+    site.cli("restore --cancel")
+    assert name in site.cli("backup list")
+    assert name in site.problems()["backup_gap"]["detail"]
+    site.cli("backup now")
+    assert datetime.datetime.fromisoformat(site.status()["backups"]["restorable_from"]) > began
+    site.cli("backup prove")
+
+
+def test_the_primary_takes_the_backup_if_its_port_is_blocked(site):
+    primary = site.wait_healthy()
+    with site.lab.wires.dropping("tcp dport 7435"):
+        output = site.cli("backup now")
+    assert f"{primary.name} has taken a backup" in output and "7435" in output
+    assert f"{primary.name} has taken a backup" not in site.cli("backup now")
+
+
+def test_scheduled_backups_follow_a_failover_that_interrupts_one(site):
+    primary, client = site.wait_healthy(can_fail_over=True), site.client()
+    site.cli("backup setup --every 10s --yes")
+    site.wait_status(lambda status: (status["backups"]["running"] or {}).get("phase") == "starting", "a backup runs")
+    with site.without_power(primary):
+        client.wait_write(other_than=primary.address)
+        for _ in range(2):
+            site.wait_backup_after(now())
+        assert "backup_failed" not in site.problems()
+    site.wait_healthy(can_fail_over=True)
+    site.cli("backup setup --every 1d --yes")
+    site.cli("backup prove")
+    site.take_moment()
+
+
+def test_only_an_agent_gets_the_keys_from_an_agent(site):
+    _, db2, db3 = site.machines
+    arguments = {"repository": db3.path("/var/lib/pgregent-agent/backup/repository").read_text()}
+
+    def answer_to(pair):
+        context = ssl.create_default_context(cafile=db2.path("/etc/pgregent/tls/ca.crt"))
+        context.load_cert_chain(*(db2.path(f"/etc/pgregent/tls/{pair}.{kind}") for kind in ("crt", "key")))
+        context.set_alpn_protocols(["pgregent-agent/1"])
+        with site.application.network():
+            connection = socket.create_connection((db3.address, 7433), timeout=20)
+        with context.wrap_socket(connection, server_hostname="db3.main.pgregent-agent") as client:
+            request = {"verb": "repository", "cluster": "main", "node": "db3", "arguments": arguments}
+            client.sendall(json.dumps(request).encode() + b"\n")
+            return json.loads(client.makefile().readline())
+
+    assert answer_to("agent")["result"]["location"] == site.repository.url
+    for pair in "controller", "operator":
+        answer = answer_to(pair)
+        assert answer["code"] != 0 and not answer.get("result")
+
+
+def test_backups_are_turned_off_and_on_again(site):
+    client, count = site.client(), len(site.backups())
+    site.cli("backup off --yes")
+    assert site.status()["backups"] is None
+    assert {machine.value("SHOW archive_mode") for machine in site.machines} == {"off"}
+    assert "no backup repository" in site.cli("backup now", expect=REFUSED)
+    client.wait_write()
+    site.set_up()
+    assert len(site.backups()) == count + 1
+    site.cli("backup prove")
+    site.take_moment()

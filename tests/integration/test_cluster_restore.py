@@ -1,0 +1,104 @@
+"""`pgregent backup` and `pgregent restore` on a real installation with S3, from the first backup to a lost site."""
+import pytest
+
+from lab.backups import AS_POSTGRES, REFUSED, BackedUp, now, read_ledger
+from lab.installation import TOKEN, ask
+from lab.machines import Machine, wait_until_healthy
+from lab.repositories import S3
+from lab.waits import wait_for
+
+pytestmark = [pytest.mark.needs("s3"), pytest.mark.timeout(600)]
+
+
+def check_keys_stay_with_the_agents(site):
+    for machine in site.machines:
+        machine.run("journalctl >/root/journal; pgregent status --output json >/root/status")
+        search = f"grep -rlF -e {S3.KEY} -e {S3.SECRET}"
+        places = f"/root/journal /root/status /var/log /var/lib/pgregent /etc/pgregent {machine.etc}"
+        assert machine.run(f"{search} {places}", expect=1) == ""
+        assert set(machine.run(f"{search} /var/lib/pgregent-agent | xargs stat -c %a").split()) == {"600"}
+
+
+def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_before(lab):
+    site = BackedUp(lab, S3)
+    ask(site.application, site.dsn, "CREATE TABLE orders AS SELECT 'order ' || generate_series(1, 100) AS name")
+    site.client()
+    site.set_up()
+    site.fail_over()
+    site.fail_over()
+
+    # The first commit after the target is the DROP's, so recovery has taken its lock by then.
+    target = site.take_moment()
+    ask(site.application, site.dsn, "DROP TABLE orders")
+    site.client()
+    copy = site.json(f"restore --to {target} --beside")
+    host = site[copy["node"]]
+    dump = host.run(f"{AS_POSTGRES} {host.bin}/pg_dump -h {copy['socket_dir']} -p {copy['port']} -t orders app")
+    assert dump.count("\norder ") == 100 and read_ledger(host, copy["port"]) == target.ids
+    abandoned = site.take_moment()
+    assert abandoned.ids > target.ids
+
+    site.client()
+    assert "The cluster is unchanged" in site.cli(f"restore --to {target}")
+    old_primary, last, confirmed = site.wait_healthy(), site.take_moment(), now()
+    site.cli("restore --confirm")
+    site.check_restored(target)
+    assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
+    site.check_routes()
+    site.wait_backup_after(confirmed)
+    kept = site.kept()
+    assert set(kept) == {"db1", "db2", "db3"}
+    assert site.read_kept(old_primary, *kept[old_primary.name]) == last.ids
+    site.fail_over()
+    restored = site.take_moment()
+    site.write()
+
+    # No restore is final: both histories can be reached again.
+    site.restore(abandoned)
+    assert ask(site.application, site.pooled_dsn, "SELECT to_regclass('orders')") is None
+    site.restore(restored)
+    assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
+    site.release()
+    check_keys_stay_with_the_agents(site)
+
+
+@pytest.mark.on_request
+def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
+    site = BackedUp(lab, S3)
+    site.set_up()
+    site.client()
+    site.cli("switchover main --yes --wait")
+    last = site.take_moment()
+    site.cli("restore --to latest --dry-run")  # It archives the last commits, as archive_timeout would.
+    site.replace_hosts()
+    site.attach()
+
+    command, began = f"restore {site.repo()} --to latest --yes", now()
+    output = site.cli(command, expect=REFUSED)
+    assert "another cluster" in output and "--force" in output
+    assert site.status()["restore"] is None
+    site.cli(f"{command} --force")
+    site.check_restored(last)
+    site.check_routes()
+    site.wait_backup_after(began)
+    for machine in site.machines:
+        assert machine.value("SHOW archive_mode") == "on" and "archive-push" in machine.value("SHOW archive_command")
+    site.fail_over()
+    site.cli("backup prove")
+    site.cli("rotate passwords")
+
+    db4 = Machine(lab, "db4", "10.0.0.14", site.version)
+    site.repository.attach(db4)
+    db4.install()
+    db4.run("pgregent join --yes", typed=TOKEN.search(site.cli("invite"))[1])
+    wait_until_healthy(db4, [*site.machines, db4])
+    wait_for(db4.path("/var/lib/pgregent-agent/pgbackrest.conf").exists, "db4 has the repository", every=0.2)
+    site.machines.append(db4)
+    site.cli("switchover main --to db4 --yes --wait")
+    site.cli("backup now")
+    site.take_moment()
+    check_keys_stay_with_the_agents(site)
+
+    # Nothing that the restore has set overrides the cluster's settings.
+    site.cli("backup off --yes")
+    assert {machine.value("SHOW archive_mode") for machine in site.machines} == {"off"}

@@ -1,0 +1,119 @@
+"""The leader and an agent are killed at each step of a restore, which must end in the restored cluster."""
+import pytest
+
+from lab.backups import WORKER, BackedUp, Shared, kill
+from lab.waits import wait_for
+
+pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.sanitized, pytest.mark.timeout(600)]
+
+AGENT, CONTROLLER = "pgregent-agent", "pgregentd"
+
+
+def make_site(lab):
+    site = BackedUp(lab)
+    site.set_up("--prove-every 0")  # A proof passes the same failpoints.
+    site.use_failpoints()
+    return site
+
+
+@pytest.fixture(name="shared", scope="module")
+def fixture_shared():
+    with Shared(make_site) as shared:
+        yield shared
+
+
+@pytest.fixture(name="site")
+def fixture_site(shared, request):
+    yield from shared.lend(request)
+
+
+def begin(site, options):
+    """The leader does the work, so the command is ended as soon as it has stored the restore."""
+    before = (site.status()["restore"] or {}).get("id")
+    command = site.asked.start(f"exec pgregent restore {options}")
+    site.wait_status(lambda status: (status["restore"] or {}).get("id") != before, "the restore has begun")
+    kill(site.asked, "pgregent")
+    command.communicate()
+
+
+def arm_agent(site, machine, point):
+    site.arm(machine, AGENT, point)
+    machine.run(f"systemctl restart {AGENT}")
+    wait_for(lambda: site.cli(f"restore --to latest --node {machine.name} --dry-run"), "its agent answers", every=0.2)
+
+
+def kill_at_each(site, machine, points):
+    for point, following in zip(points, [*points[1:], None]):
+        site.wait_stopped(machine, point)
+        site.arm(machine, AGENT, following)
+        kill(site.leader(), CONTROLLER)
+        kill(machine, AGENT, WORKER)
+
+
+def check_outcome(site, target, last):
+    site.check_restored(target)
+    site.check_routes()
+    kept = site.kept()
+    for machine in site.machines:
+        assert site.read_kept(machine, *kept[machine.name]) == last.ids, machine.name
+    site.release()
+
+
+def pass_moments(site):
+    site.client()
+    target = site.take_moment()
+    site.client()
+    return target, site.take_moment()
+
+
+@pytest.mark.parametrize("is_restoring, points", [
+    pytest.param(True, ["scratch.filled", "scratch.replayed", "restore.ready"], id="copying"),
+    pytest.param(True, ["restore.sealed", "journal.half_out", "aside.moved_out", "aside.kept", "restore.moved",
+                        "journal.half_in", "restore.installed"], id="installing"),
+    pytest.param(False, ["journal.half_out", "aside.moved_out", "aside.kept", "clone.copied", "clone.installing"],
+                 id="cloning")])
+def test_the_leader_and_an_agent_with_its_worker(site, is_restoring, points):
+    primary = site.wait_healthy()
+    node = site.others(primary)[0]
+    victim = node if is_restoring else primary
+    arm_agent(site, victim, points[0])
+    target, last = pass_moments(site)
+    begin(site, f"--to {target} --node {node.name} --yes")
+    kill_at_each(site, victim, points)
+    check_outcome(site, target, last)
+
+
+@pytest.mark.parametrize("step", ["ready", "stopping", "stopped", "installed", "recorded", "promoting"])
+def test_the_leader_between_two_steps_and_the_agent(site, step):
+    node, leader = site.others(site.wait_healthy())
+    site.arm(leader, CONTROLLER, f"restore.{step}")
+    leader.run(f"systemctl restart {CONTROLLER}")
+    site.arm(leader, CONTROLLER, None)
+    target, last = pass_moments(site)
+    wait_for(lambda: site.leader() is leader or not site.cli(f"controller transfer {leader.name}"),
+             f"{leader.name} leads", every=0.2)
+    begin(site, f"--to {target} --node {node.name} --yes")
+    site.wait_stopped(leader, step)
+    kill(leader, CONTROLLER)
+    kill(node, AGENT, WORKER)
+    check_outcome(site, target, last)
+
+
+def test_a_restore_whose_node_is_lost_is_cancelled_and_later_repeated(site):
+    primary = site.wait_healthy()
+    node = site.others(primary)[-1]
+    arm_agent(site, node, "restore.moved")
+    target, last = pass_moments(site)
+    begin(site, f"--to {target} --node {node.name} --yes")
+    site.wait_stopped(node, "restore.moved")
+    with site.without_power(node):
+        wait_for(lambda: site.cli("restore --cancel"), "the restore can be cancelled", every=0.5)
+        site.wait_status(lambda status: status["restore"] is None, "the restore is undone")
+        site.client()
+    assert site.wait_healthy(can_fail_over=True) is primary
+    later = site.take_moment()
+    assert later.ids > last.ids
+
+    site.restore(target, f"--node {node.name}")
+    assert [site.read_kept(node, path) for path in sorted(site.kept()[node.name])] == [later.ids, last.ids]
+    site.release()
