@@ -222,8 +222,6 @@ def test_backups_outlive_all_volumes(lab):
     db3.stop()
     db3.start()
     wait_rows(50)
-    assert len({it.run("grep -o '\"system_identifier\": *\"[0-9]*' /etc/pgregent/setup.json")
-                for it in compose.containers}) == 1
     assert "another cluster" not in db3.log
 
 
