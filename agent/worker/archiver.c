@@ -254,11 +254,24 @@ static void keep_copy(const char *from, const char *to)
     (void)close(target);
 }
 
+static bool is_pgbackrest_of(pid_t pid, const void *archiver)
+{
+    char name[16];
+    return is_in_group(pid, archiver) &&
+           strcmp(file_head(TEXT("/proc/%d/comm", pid), name, sizeof name), "pgbackrest\n") == 0;
+}
+
 pid_t archiver_suspect(const struct agent_config *config, const char *data, char ret_file[ARCHIVER_FILE_SIZE])
 {
+    struct processes commands;
     pid_t archiver = find_archiver(data);
     if (!is_busy(archiver)) {
         return 0;
+    }
+    if (processes_find(is_pgbackrest_of, &archiver, &commands) >
+        0) { /* It stores a file whole or not at all. */
+        *ret_file = '\0';
+        return archiver;
     }
     if (read_title(archiver, ret_file) && *ret_file == '\0') {
         guess_file(data, ret_file);

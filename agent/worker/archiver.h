@@ -29,7 +29,7 @@ pid_t archiver_hold(const char *data);
 bool archiver_await(const struct agent_config *config, const char *data, uint64_t limit_ms);
 
 /* Records the file that it is archiving as suspect. Returns its pid, which leads the process group of its command,
- * and the file; 0 if it is idle. */
+ * and the file, which is empty if no part of it can be left; 0 if it is idle. */
 pid_t archiver_suspect(const struct agent_config *config, const char *data,
                        char ret_file[ARCHIVER_FILE_SIZE]);
 

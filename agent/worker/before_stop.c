@@ -53,7 +53,7 @@ static void await_archiver(const struct agent_config *config)
 {
     char file[ARCHIVER_FILE_SIZE];
     if (!archiver_await(config, config->data_dir, ARCHIVER_PATIENCE_MS) &&
-        archiver_suspect(config, config->data_dir, file) != 0) {
+        archiver_suspect(config, config->data_dir, file) != 0 && *file != '\0') {
         (void)printf("archive_command did not finish, so the archive may have only a part of %s\n", file);
     }
 }

@@ -80,7 +80,8 @@ static void end_all_processes(struct job *job)
     char file[ARCHIVER_FILE_SIZE];
     pid_t archiver = archiver_suspect(job->config, job->data, file);
     if (archiver != 0) {
-        job_say(job, "killing archive_command; the archive may have only a part of %s", file);
+        job_say(job, "killing archive_command%s%s",
+                *file == '\0' ? "" : "; the archive may have only a part of ", file);
         if (postmaster_read(job->data, &postmaster)) {
             (void)kill(postmaster.pid, SIGQUIT); /* Or it would start another archiver. */
         }
