@@ -112,6 +112,17 @@ static void check_configuration(struct job *job)
     }
 }
 
+static void check_pgbackrest(struct job *job)
+{
+    struct program shown, program = {.arguments = ARGUMENTS("pgbackrest", "version"), .is_apart = true};
+    const char *command = server_show(job, "archive_command", &shown);
+    if (command != NULL && starts_with(command, "pgbackrest ") && program_run(job, &program) != 0) {
+        job_warn(job, PROBLEM(.code = "program_missing",
+                              .message = "pgBackRest is not installed, but archive_command needs it",
+                              .hint = "Install the package pgbackrest on each database host."));
+    }
+}
+
 void verb_check(struct job *job)
 {
     const struct agent_config *config = job->config;
@@ -134,4 +145,5 @@ void verb_check(struct job *job)
     node_verify_programs(job);
     forecast_repairs(job);
     check_configuration(job);
+    check_pgbackrest(job);
 }

@@ -95,6 +95,9 @@ const json_t *backups_find_task(const struct backups *backups, const struct core
 bool backups_are_orphaned(const struct backups *backups, const struct core *core);
 /* Gives the order the cluster's "repository" and "source", unless it has its own. False: there is none. */
 bool backups_name_repository(struct backups *backups, const struct core *core);
+/* Has the agent of @node tried in vain to use the cluster's repository? @ret_why then says so. */
+bool backups_lack_repository(const struct backups *backups, const struct core *core, uint32_t node,
+                             struct kept_problem *ret_why);
 bool backups_primary_is_up(const struct core *core);
 /* Among @nodes: a standby that streams, and rather one that no commit waits for. NO_NODE: there is none. */
 uint32_t backups_choose_standby(const struct core *core, nodeset nodes);

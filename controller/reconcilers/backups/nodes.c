@@ -65,6 +65,26 @@ bool backups_name_repository(struct backups *backups, const struct core *core)
     return true;
 }
 
+bool backups_lack_repository(const struct backups *backups, const struct core *core, uint32_t node,
+                             struct kept_problem *ret_why)
+{
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
+                 *said = backups_ask_agent(backups, core, node);
+    if (memo == NULL || said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository")) ||
+        *backups->nodes[node].problem.message == '\0') {
+        return false;
+    }
+    const struct kept_problem *why = &backups->nodes[node].problem;
+    const char *name = backups_node_name(core, node);
+    problem_keep(ret_why,
+                 PROBLEM(.code = "repository_missing", .subject = name,
+                         .message = PHRASE("%s cannot use the backup repository, and %s", name,
+                                           node == core->record.primary ? "may not archive its WAL"
+                                                                        : "would not archive as the primary"),
+                         .detail = DESCRIBE(why), .hint = why->hint));
+    return true;
+}
+
 bool backups_primary_is_up(const struct core *core)
 {
     struct node_status status;

@@ -107,5 +107,15 @@ static bool take_request(void *self, const struct core *core, const struct reque
     return true;
 }
 
-const struct reconciler backups_reconciler = {
-    .state_size = sizeof(struct backups), .open = open_backups, .report = report, .request = take_request};
+static bool bars_switchover(void *self, const struct core *core, uint32_t candidate,
+                            struct kept_problem *ret_why)
+{
+    return backups_lack_repository(self, core, candidate, ret_why);
+}
+
+const struct reconciler backups_reconciler = {.name = "backups",
+                                              .bars_switchover = bars_switchover,
+                                              .state_size = sizeof(struct backups),
+                                              .open = open_backups,
+                                              .report = report,
+                                              .request = take_request};

@@ -161,12 +161,16 @@ void order_run(struct backups *backups, const struct core *core)
     const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
     const char *kind =
         json_object_get(backups->words, "task") != NULL ? json_text_at(backups->words, "task") : "backup";
+    struct kept_problem why;
     if (runner->stage == STORED) {
         runner_answer(runner);
     } else if (strcmp(kind, "backup") != 0 && strcmp(kind, "proof") != 0 && strcmp(kind, "survey") != 0) {
         runner_reply(runner, ERR_INVALID, PROBLEM(.message = "task: expected backup, proof or survey"));
     } else if (memo == NULL) {
         (void)runner_refuse(runner, not_set_up);
+    } else if (strcmp(kind, "survey") != 0 &&
+               backups_lack_repository(backups, core, core->record.primary, &why)) {
+        (void)runner_refuse(runner, problem_borrow(&why));
     } else if (strcmp(kind, "survey") == 0 || order_admits(backups, core, INTENT_BACKUP)) {
         json_t *next = backups_revise(memo, core);
         schedule_want(next, kind);

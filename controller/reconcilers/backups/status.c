@@ -82,20 +82,14 @@ static json_t *report_nodes(const struct backups *backups, const struct core *co
     json_t *pending = json_array();
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const json_t *said = backups_ask_agent(backups, core, i);
-        const struct kept_problem *why = &backups->nodes[i].problem;
+        struct kept_problem why;
         const char *name = backups_node_name(core, i);
         if (said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository"))) {
             continue;
         }
         (void)json_array_append_new(pending, json_string(name));
-        if (*why->message != '\0') {
-            problem_list_add(
-                report->problems, REPORT_WARNING, name,
-                PROBLEM(.code = "repository_missing", .subject = name,
-                        .message = PHRASE(
-                            "%s cannot use the backup repository, and would not archive as the primary",
-                            name),
-                        .detail = DESCRIBE(why), .hint = why->hint));
+        if (backups_lack_repository(backups, core, i, &why)) {
+            problem_list_add(report->problems, REPORT_WARNING, name, problem_borrow(&why));
         }
     }
     return pending;
