@@ -9,6 +9,7 @@
 #include "cluster/agent_protocol.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/restart/steps.h"
@@ -310,7 +311,9 @@ static void end_call(const struct turn *turn, const struct settings_move *move)
             enter(turn, VERSION_ROLLING_BACK, move->node, DESCRIBE(&job->problem));
         }
     } else {
+        /* A node that has just joined has the stamp of its source for a moment. */
         const bool is_refused = job->code == ERR_REFUSED && move->kind == MOVE_TRY &&
+                                !has_code(job, REASON_WRONG_SERVER) &&
                                 !(goes_forward(turn) && memo_state(turn->trial) == VERSION_TRYING &&
                                   move->version == memo_version(turn->trial));
         runner_say(turn->runner, "%s", DESCRIBE(&job->problem));
