@@ -12,6 +12,7 @@
 #include "agent/backup/scratch.h"
 #include "agent/backup/task.h"
 #include "agent/postmaster.h"
+#include "agent/worker/local.h"
 #include "base/json_stream.h"
 
 #define TLS_FILE(job, name) TEXT("%s/" name, dirname(TEXT("%s", (job)->config->tls_cert)))
@@ -71,6 +72,8 @@ void take_backup(struct job *job)
         names_add(&arguments, "--start-fast");
     }
     if (primary != NULL) {
+        /* pgBackRest refuses a standby whose last restartpoint is from before a promotion. */
+        PQclear(local_try(job, "CHECKPOINT", &(struct error){0}));
         add_primary(job, primary, &arguments);
     }
     pgbackrest_run(
