@@ -275,7 +275,12 @@ static int finish(struct cli *cli, json_t **cluster)
                                             : exit_code;
     warn_of_absent(*cluster);
     if (exit_code == EXIT_DONE && !print_answer(cli, json_object_get(*cluster, "restore"))) {
+        const int64_t former = number_of(json_object_get(*cluster, "restore"), "former_timeline");
         show_readiness(*cluster, false);
+        if (former != 0) {
+            say("To undo this restore, run \"pgregent restore %s --to latest --timeline %lld\".\n", name,
+                (long long)former);
+        }
         say_hint(
             stdout,
             "A new backup is being taken. When you no longer need the old data, run \"pgregent restore %s --release\".",

@@ -51,12 +51,16 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     assert site.read_kept(old_primary, *kept[old_primary.name]) == last.ids
     site.fail_over()
     restored = site.take_moment()
-    site.write()
 
     # No restore is final: both histories can be reached again.
     site.restore(abandoned)
     assert ask(site.application, site.pooled_dsn, "SELECT to_regclass('orders')") is None
-    site.restore(restored)
+    former = site.status()["restore"]["former_timeline"]
+    assert f"from timeline {former} " in site.cli("history")
+    assert "To undo this restore" in site.cli(f"restore --to latest --timeline {former} --yes")
+    site.check_restored(restored)
+    named = site.problems()["restore_data_kept"]["detail"]
+    assert any(f"{node}, in {paths[-1]}." in named for node, paths in site.kept().items())
     assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
     site.release()
     check_keys_stay_with_the_agents(site)

@@ -21,6 +21,7 @@
  *     operator, time_ms, node, beside, confirmed, repository, source, shown
  *     plan         of the agent (agent/backup/plan.h); copy: the result of its task; problem: why it failed
  *     epoch        the record's, when the copy began and then when the cluster was stopped
+ *     former_timeline   the one that the cluster has left, if the backup is its own
  *     marked_ms    up to when the archive was complete at the start */
 #ifndef BACKUPS_INTERNAL_H
 #define BACKUPS_INTERNAL_H

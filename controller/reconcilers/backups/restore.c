@@ -226,7 +226,11 @@ static void step_stopping(struct round *round)
         (void)FAILPOINT("restore.stopped");
         job_save(&runner->job, ARCHIVE_MEMO, json_null());
     } else {
-        enter(round, "installing", json_pack("{s:I}", "epoch", (json_int_t)record->epoch));
+        const bool is_same = strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"),
+                                      NULL, 10) == record->system_identifier;
+        enter(round, "installing",
+              json_pack("{s:I, s:o*}", "epoch", (json_int_t)record->epoch, "former_timeline",
+                        is_same && record->timeline != 0 ? json_integer(record->timeline) : NULL));
     }
 }
 
@@ -249,16 +253,16 @@ static void step_installing(struct round *round)
         }
     } else if (runner->stage == INSTALL) {
         runner->stage = INSTALLED;
-        runner_say(runner, "%s",
-                   runner->failures == 0 ? PHRASE("replacing the data of %s", round->name)
-                                         : PHRASE("%s", runner->waits_for));
+        runner_say(runner, "%s", runner->failures == 0 ? "" : PHRASE("%s", runner->waits_for));
         backups_call(round->backups, runner, round->node, round->memo, AGENT_RESTORE,
                      json_pack("{s:I}", "id", (json_int_t)json_count_at(round->memo, "id")), INSTALL_MS);
     } else if (!retries(round)) {
+        const unsigned former = (unsigned)json_count_at(round->memo, "former_timeline");
         runner->stage = RECORD;
         (void)FAILPOINT("restore.installed");
         ask_core(round, REQUEST_FAILOVER,
-                 PHRASE("a restore to %s", json_text_at(json_object_get(round->memo, "plan"), "to")));
+                 PHRASE("a restore%s to %s", former == 0 ? "" : PHRASE(" from timeline %u", former),
+                        json_text_at(json_object_get(round->memo, "plan"), "to")));
     }
 }
 

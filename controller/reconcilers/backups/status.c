@@ -230,6 +230,22 @@ json_t *backups_show_kept(const struct backups *backups, const struct core *core
     return kept;
 }
 
+/* That of the last restore, and of the primary before it if that node answers. Each node lists the oldest first. */
+static const json_t *find_newest_kept(const struct core *core, const json_t *kept)
+{
+    const struct record *record = &core->record;
+    const struct recovery *last = &record->recovery;
+    for (unsigned i = 0; i < record->n_history && !record->recovery.restores; i++) {
+        const struct recovery *it = &record->history[i];
+        last = it->restores && (!last->restores || it->id > last->id) ? it : last;
+    }
+    const json_t *newest = json_array_get(kept, json_array_size(kept) - 1);
+    JSON_EACH (item, kept) {
+        newest = last->restores && json_text_is(item, "node", last->old_primary_name) ? item : newest;
+    }
+    return newest;
+}
+
 static void report_state(const struct core *core, const json_t *memo, const char *waits_for,
                          struct reconciler_report *report)
 {
@@ -280,17 +296,17 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
     const json_t *server = json_text_is(memo, "state", "ready") && json_text_is(task, "state", "done")
                                ? json_object_get(task, "result")
                                : NULL;
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
-                     show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
-                     show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
-                     show_member(memo, "node"), "target", show_member(plan, "to"), "backup",
-                     show_member(plan, "backup"), "beside", json_flag_at(memo, "beside"), "confirmed",
-                     json_flag_at(memo, "confirmed"), "phase", show_member(is_copying ? task : NULL, "phase"),
-                     "percent", show_member(is_copying ? task : NULL, "percent"), "waits_for",
-                     fields_encode_optional(waits_for), "last_commit",
-                     show_member(json_object_get(memo, "copy"), "last_commit"), "socket_dir",
-                     show_member(server, "socket_dir"), "port", show_member(server, "port"), "problem",
-                     show_member(memo, "problem"));
+    return json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
+        show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
+        show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
+        show_member(memo, "node"), "target", show_member(plan, "to"), "backup", show_member(plan, "backup"),
+        "beside", json_flag_at(memo, "beside"), "confirmed", json_flag_at(memo, "confirmed"), "phase",
+        show_member(is_copying ? task : NULL, "phase"), "percent",
+        show_member(is_copying ? task : NULL, "percent"), "waits_for", fields_encode_optional(waits_for),
+        "last_commit", show_member(json_object_get(memo, "copy"), "last_commit"), "socket_dir",
+        show_member(server, "socket_dir"), "port", show_member(server, "port"), "former_timeline",
+        show_member(memo, "former_timeline"), "problem", show_member(memo, "problem"));
 }
 
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)
@@ -321,12 +337,12 @@ void backups_report(const struct backups *backups, const struct core *core, stru
                       ? json_null()
                       : show_restore(backups, core, restore, runner_waits_for(&backups->restore, core)));
     if (json_array_size(kept) > 0 && !json_flag_at(restore, "is_replacing")) {
-        const json_t *first = json_array_get(kept, 0);
+        const json_t *newest = find_newest_kept(core, kept);
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,
             PROBLEM(.code = "restore_data_kept", .message = "the data from before a restore is kept",
-                    .detail = PHRASE("On %s it is in %s.", json_text_at(first, "node"),
-                                     json_text_at(first, "path")),
+                    .detail = PHRASE("That of the last restore is on %s, in %s.",
+                                     json_text_at(newest, "node"), json_text_at(newest, "path")),
                     .hint = PHRASE("To delete it on all nodes, run \"pgregent restore %s --release\".",
                                    core->cluster)));
     }

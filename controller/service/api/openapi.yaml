@@ -1544,6 +1544,7 @@ components:
         last_commit: {type: string, nullable: true, description: "The last replayed one, as PostgreSQL logs its time."}
         socket_dir: {type: string, nullable: true, description: "Of the copy's server on `node`, while it is `ready`."}
         port: {type: integer, nullable: true}
+        former_timeline: {type: integer, nullable: true, description: A restore to its end undoes this one.}
         problem: {$ref: "#/components/schemas/Reason"}
 
     RestorePlan:
