@@ -214,6 +214,8 @@ bool is_interactive(const struct cli *cli);
 int confirm(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Asks even without a terminal. */
 int ask_to_continue(void);
+/* The same question, where a no is not an error. */
+bool agrees_to_continue(void);
 
 /* --- wait.c. The waits return an exit code, after a message unless it is EXIT_DONE. */
 

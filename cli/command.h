@@ -7,18 +7,19 @@
 struct option_use {
     enum option_id id;
     const char *help; /* NULL: as in OPTION_MAP. */
+    const char *synopsis; /* Likewise. */
 };
 
 /* OPTIONS(USE(YES), USE_AS(PORT, "what it means for this command")), in the order of --help. */
 #define USE(name)                                                                                            \
     {                                                                                                        \
-        OPTION_##name, NULL                                                                                  \
+        OPTION_##name, NULL, NULL                                                                            \
     }
 #define USE_AS(name, help)                                                                                   \
     {                                                                                                        \
-        OPTION_##name, (help)                                                                                \
+        OPTION_##name, (help), NULL                                                                          \
     }
-#define OPTIONS(...) ((const struct option_use[]){__VA_ARGS__, {OPTION_NR, NULL}})
+#define OPTIONS(...) ((const struct option_use[]){__VA_ARGS__, {OPTION_NR, NULL, NULL}})
 
 /* Does a command line look as if CLUSTER was left out? */
 enum omission { OMISSION_NONE, OMISSION_IN_QUERY, OMISSION_IN_CHANGE };

@@ -13,7 +13,7 @@ bool is_interactive(const struct cli *cli)
            (foreground <= 0 || foreground == getpgrp());
 }
 
-int ask_to_continue(void)
+bool agrees_to_continue(void)
 {
     char line[16] = "";
     say_in(stderr, COLOR_BOLD, "Continue? [y/N] ");
@@ -21,14 +21,21 @@ int ask_to_continue(void)
         (void)dprintf(STDIN_FILENO, "pgregent asks for confirmation on its standard error. Continue? [y/N] ");
     }
     if (fgets(line, sizeof line, stdin) != NULL && (*line == 'y' || *line == 'Y')) {
-        return EXIT_DONE;
+        return true;
     }
     if (*line == '\0') {
         (void)fputc('\n', stderr);
     }
-    return complain_of(EXIT_REFUSED,
-                       PROBLEM(.code = "not_confirmed", .message = "not confirmed; nothing was changed",
-                               .hint = "Pass --yes to skip the question."));
+    return false;
+}
+
+int ask_to_continue(void)
+{
+    return agrees_to_continue()
+               ? EXIT_DONE
+               : complain_of(EXIT_REFUSED,
+                             PROBLEM(.code = "not_confirmed", .message = "not confirmed; nothing was changed",
+                                     .hint = "Pass --yes to skip the question."));
 }
 
 int confirm(const struct cli *cli, const char *format, ...)

@@ -24,9 +24,10 @@ const struct command *command_at(unsigned index)
     return NULL;
 }
 
-static void show_option(enum option_id id, const char *help)
+static void show_option(struct option_use use)
 {
-    (void)printf("  %-25s  %s\n", option_helps[id].synopsis, help != NULL ? help : option_helps[id].text);
+    (void)printf("  %-25s  %s\n", use.synopsis != NULL ? use.synopsis : option_helps[use.id].synopsis,
+                 use.help != NULL ? use.help : option_helps[use.id].text);
 }
 
 static void show_overview(void)
@@ -38,7 +39,7 @@ static void show_overview(void)
     }
     (void)printf("\nRun \"pgregent COMMAND --help\" for details.\n\nOptions of all commands:\n");
     for (enum option_id id = 0; id < GLOBAL_OPTIONS; id++) {
-        show_option(id, NULL);
+        show_option((struct option_use){.id = id});
     }
     (void)printf(
         "\nThe first six can also be set in the environment, or else in ~/.config/pgregent.yaml.\n"
@@ -96,7 +97,7 @@ void show_help(const struct command *command)
     if (command->options != NULL) {
         (void)printf("\nOptions:\n");
         for (const struct option_use *use = command->options; use->id != OPTION_NR; use++) {
-            show_option(use->id, use->help);
+            show_option(*use);
         }
     }
     (void)printf("\n");

@@ -28,7 +28,7 @@ it has an answer prints the error as JSON, with its [reason code](problems.md). 
 is reported only on standard error."""
 ITEM = re.compile(r" *(\S+) {2,}(\S.*)")  # "rejoin   make it follow the primary"
 # What Markdown shows as code: a quoted command, an option, a path, or a name with an underscore.
-CODE = re.compile(r'"(pgregent[^"]*)"|(?<![\w-])(--output json|--?[a-z][a-z-]*|~?/[\w./-]*\w|\w+_[\w.]*\w)')
+CODE = re.compile(r'"(pgregent[^"]*)"|(?<![\w-])(--output json|--?[a-z][a-z-]*|(?:s3:|~)?/[\w./-]*\w|\w+_[\w.]*\w)')
 
 
 def mark_code(text: str) -> str:

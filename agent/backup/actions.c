@@ -58,9 +58,9 @@ static json_t *describe(const struct job *job, const struct repository *reposito
     const json_t *options = json_object_get(repository->definition, "options");
     char command[PHRASE_SIZE];
     return json_pack(
-        "{s:s, s:s, s:s, s:o}", "location", repository->location, "stanza", repository->stanza,
-        "archive_command", repository_archive_command(job->config->state_dir, repository->stanza, command),
-        "retention",
+        "{s:s, s:s, s:b, s:s, s:o}", "location", repository->location, "stanza", repository->stanza,
+        "encrypted", *json_text_at(options, "repo1-cipher-pass") != '\0', "archive_command",
+        repository_archive_command(job->config->state_dir, repository->stanza, command), "retention",
         json_sprintf("%lu %s", strtoul(json_text_at(options, "repo1-retention-full"), NULL, 10),
                      json_text_is(options, "repo1-retention-full-type", "time") ? "days" : "full backups"));
 }
@@ -77,9 +77,11 @@ static void test(struct job *job)
     json_t *shown = describe(job, &survey.repository);
     const bool has_timeout =
         server_show(job, "archive_timeout", &program) != NULL && strcmp(program.output, "0") != 0;
-    job->result = json_pack("{s:o, s:o, s:b, s:I, s:b, s:b}", "shown", shown, "system_identifier",
-                            json_sprintf("%" PRIu64, survey.catalog.system_identifier), "is_older",
-                            survey.catalog.version < job->version, "backups",
+    const bool is_off =
+        server_show(job, "archive_mode", &program) != NULL && strcmp(program.output, "off") == 0;
+    job->result = json_pack("{s:o, s:b, s:o, s:b, s:I, s:b, s:b}", "shown", shown, "needs_restart", is_off,
+                            "system_identifier", json_sprintf("%" PRIu64, survey.catalog.system_identifier),
+                            "is_older", survey.catalog.version < job->version, "backups",
                             (json_int_t)survey.catalog.n_backups, "archives_elsewhere",
                             has_other(job, "archive_command") ||
                                 (job->version >= 15 && has_other(job, "archive_library")),

@@ -131,10 +131,13 @@ static void add_size(struct table *table, int64_t bytes)
 static void show_list(const json_t *backups, const json_t *list)
 {
     struct table *table = table_new("BACKUP TYPE FINISHED TIMELINE SIZE STORED REMARK");
-    const json_t *failure =
-        json_object_get(json_object_get(json_object_get(backups, "last"), "survey"), "problem");
-    say("repository: %s, stanza %s, keeps %s\n", text_of(backups, "location"), text_of(backups, "stanza"),
-        text_of(backups, "retention"));
+    const json_t *survey = json_object_get(json_object_get(backups, "last"), "survey"),
+                 *failure = json_object_get(survey, "problem");
+    say("repository: %s, stanza %s, %skeeps %s\n", text_of(backups, "location"), text_of(backups, "stanza"),
+        is_set(backups, "encrypted") ? "encrypted, " : "", text_of(backups, "retention"));
+    if (*text_of(survey, "time") != '\0' && !json_is_object(failure)) {
+        say("last read: %s\n", SHOWN_TIME(text_of(survey, "time")));
+    }
     show_backups(backups);
     if (*text_of(backups, "gap") != '\0') {
         say("the archive lacks %s, so earlier backups reach only up to there\n", text_of(backups, "gap"));

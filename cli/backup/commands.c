@@ -68,8 +68,8 @@ const struct command backup_commands[] = {
      .most = 1,
      .find_omission = in_change,
      .options = OPTIONS(
-         USE_AS(TO, "a time with its zone, an LSN, name:RESTORE_POINT or latest"), USE(BESIDE),
-         USE_AS(NODE, "where to make the copy; default: a standby"), USE(BACKUP), USE(TIMELINE),
+         {OPTION_TO, "a time with its zone, an LSN, name:RESTORE_POINT or latest", "--to TARGET"},
+         USE(BESIDE), USE_AS(NODE, "where to make the copy; default: a standby"), USE(BACKUP), USE(TIMELINE),
          USE_AS(REPO, "this repository instead of the cluster's, as on new hosts"), USE(REPO_CONFIG),
          USE(STANZA), USE_AS(FORCE, "even if the backups are those of another cluster, which is gone"),
          USE_AS(DRY_RUN, "only check that the target can be restored"),

@@ -186,10 +186,11 @@ static int offer_choice(struct cli *cli, const json_t *restore)
     if (!is_interactive(cli)) {
         return EXIT_DONE;
     }
-    int exit_code = ask_to_continue();
-    exit_code = exit_code == EXIT_DONE
-                    ? order(cli, PHRASE("confirm?id=%lld", (long long)number_of(restore, "id")), NULL)
-                    : exit_code;
+    if (!agrees_to_continue()) {
+        say("The copy stays. Until you confirm or cancel, there are no backups, restarts or switchovers.\n");
+        return EXIT_DONE;
+    }
+    const int exit_code = order(cli, PHRASE("confirm?id=%lld", (long long)number_of(restore, "id")), NULL);
     return exit_code == EXIT_DONE ? GOES_ON : exit_code;
 }
 

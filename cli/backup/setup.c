@@ -66,8 +66,13 @@ static void show_plan(const struct cli *cli, const json_t *plan)
         text_of(plan, "location"));
     say(number_of(plan, "backups") > 0 ? " It has %lld backups.\n" : "\n",
         (long long)number_of(plan, "backups"));
-    say("  - Archive WAL there%s. If archive_mode is off, restart the servers one at a time.\n",
-        is_set(plan, "has_archive_timeout") ? "" : ", at least once a minute");
+    say("  - %s pgBackRest %s.\n",
+        offer_is_new() ? "Give every node these options and keys." : "Keep its options and keys.",
+        is_set(plan, "encrypted") ? "encrypts the files" : "does not encrypt the files");
+    say("  - Archive WAL there%s. %s\n",
+        is_set(plan, "has_archive_timeout") ? "" : ", at least once a minute",
+        is_set(plan, "needs_restart") ? "Restart the servers one at a time, to turn archive_mode on."
+                                      : "No server is restarted.");
     if (number_of(plan, "every_seconds") == 0) {
         say("  - Take backups only on request.");
     } else {

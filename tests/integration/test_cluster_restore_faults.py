@@ -31,7 +31,7 @@ def archive_everything(site):
 def test_a_failover_before_the_confirmation_has_the_copy_made_again(site):
     target = site.pass_moment()
     site.cli(f"restore --to {target}")
-    assert "is restoring the cluster" in site.cli("switchover main --yes", expect=REFUSED)
+    assert "waits for confirmation" in site.cli("switchover main --yes", expect=REFUSED)
     site.fail_over()
     site.forget_clients()
     abandoned = site.pass_moment()

@@ -64,6 +64,9 @@ static bool judge_test(struct backups *backups, const struct core *core)
     const char *name = backups_node_name(core, backups->asked);
     const bool is_forced = json_flag_at(backups->words, "force");
     backups->found = backups->found != NULL ? backups->found : json_incref(result);
+    if (json_flag_at(result, "needs_restart")) {
+        (void)json_object_set_new(backups->found, "needs_restart", json_true());
+    }
     if (!json_equal(shown, json_object_get(backups->found, "shown")) ||
         !json_text_is(result, "system_identifier", json_text_at(backups->found, "system_identifier"))) {
         return runner_refuse(
@@ -115,8 +118,9 @@ static json_t *compose(struct backups *backups, const struct core *core)
     backups->order.answer = backups_show_policy(next);
     (void)json_object_update_new(
         backups->order.answer,
-        json_pack("{s:I, s:b, s:b, s:b}", "backups", (json_int_t)json_count_at(backups->found, "backups"),
-                  "is_new", json_object_get(next, "catalog") == NULL || is_upgrade(backups, core),
+        json_pack("{s:b, s:I, s:b, s:b, s:b}", "needs_restart", json_flag_at(backups->found, "needs_restart"),
+                  "backups", (json_int_t)json_count_at(backups->found, "backups"), "is_new",
+                  json_object_get(next, "catalog") == NULL || is_upgrade(backups, core),
                   "has_archive_timeout", json_flag_at(backups->found, "has_timeout"), "dry_run",
                   json_flag_at(backups->words, "dry_run")));
     return next;

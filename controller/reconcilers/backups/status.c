@@ -272,8 +272,7 @@ static void report_state(const struct core *core, const json_t *memo, const char
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "restore_running",
                     .message = awaits ? PHRASE("a restore to %s waits for confirmation", target)
-                                      : PHRASE("%s is restoring the cluster to %s",
-                                               json_text_at(memo, "operator"), target),
+                                      : PHRASE("the cluster is being restored to %s", target),
                     .detail =
                         awaits ? "Until then there are no backups, restarts or switchovers." : waits_for,
                     .hint =

@@ -120,7 +120,10 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
         memo = host->memo(host->data, cluster, RESTORE_MEMO);
         return json_is_true(json_object_get(memo, obstacle == RESTORE ? "is_under_way" : "is_replacing")) &&
                because(.code = "restore_running",
-                       .message = PHRASE("%s is restoring the cluster", json_text_at(memo, "operator")),
+                       .message = json_text_is(memo, "state", "ready") &&
+                                          !json_is_true(json_object_get(memo, "confirmed"))
+                                      ? "a restore of the cluster waits for confirmation"
+                                      : "a restore of the cluster is in progress",
                        .hint = PHRASE(
                            "Follow it with \"pgregent restore %s\", or run \"pgregent restore %s --cancel\".",
                            cluster, cluster));
