@@ -1437,6 +1437,7 @@ components:
         stanza: {type: string}
         archive_command: &archive_command {type: string, description: The one that archives to this repository.}
         retention: &retention {type: string, description: "Such as `14 days` or `2 full backups`."}
+        encrypted: {type: boolean}
         every_seconds: &interval {type: integer, description: 0 means only on request.}
         at: &slot {type: string, format: date-time, description: Backups are due at whole intervals from this time.}
         full_every_seconds: {type: integer}
@@ -1497,6 +1498,7 @@ components:
         stanza: {type: string}
         archive_command: *archive_command
         retention: *retention
+        encrypted: {type: boolean}
         every_seconds: *interval
         at: *slot
         full_every_seconds: {type: integer}
@@ -1504,6 +1506,7 @@ components:
         backups: {type: integer, description: How many the stanza already has.}
         is_new: {type: boolean, description: "The cluster has not used this stanza yet, or has had a major upgrade."}
         has_archive_timeout: {type: boolean, description: The first node that was tested has one.}
+        needs_restart: {type: boolean, description: A node has archive_mode off.}
         dry_run: {type: boolean}
 
     Backup:
