@@ -83,7 +83,7 @@ static bool precedes_target(const struct plan *plan, const struct backup *backup
                                      : plan->kind != TARGET_LSN || backup->end.lsn <= plan->lsn;
 }
 
-/* The newest before the target. A name does not tell where it is, so it gets the oldest that reaches the end. */
+/* The newest before the target. A name does not tell where it is, so it gets the newest of all. */
 static void choose_backup(struct job *job, struct plan *plan)
 {
     const struct catalog *catalog = &plan->survey.catalog;
@@ -94,10 +94,7 @@ static void choose_backup(struct job *job, struct plan *plan)
             continue;
         }
         oldest = oldest != NULL ? oldest : it;
-        if (precedes_target(plan, it) && !(plan->kind == TARGET_NAME && plan->backup != NULL &&
-                                           catalog_is_usable(catalog, plan->backup))) {
-            plan->backup = it;
-        }
+        plan->backup = precedes_target(plan, it) ? it : plan->backup;
     }
     if (oldest == NULL) {
         job_refuse(job, PROBLEM(.code = "no_backup",

@@ -114,14 +114,21 @@ static _Noreturn void explain(struct job *job, const struct replay *replay, cons
                     .detail = "Replaying that on this host would write into the node's own files.",
                     .hint = "Restore to a time before that, or after a later backup."));
     }
-    if (replay->has_run_out && replay->reached >= replay->end) {
+    if (plan->kind == TARGET_NAME && ((replay->has_run_out && replay->reached >= replay->end) ||
+                                      strstr(replay->fatal, "before consistent recovery point") != NULL)) {
         job_refuse(
             job,
             PROBLEM(.code = "target_out_of_range",
-                    .message = PHRASE(plan->kind == TARGET_NAME ? "the archive has no restore point \"%s\""
-                                                                : "the archive has no commit after %s",
-                                      plan->value),
-                    .detail = so_far, .hint = "To restore all that is archived, pass --to latest."));
+                    .message = PHRASE("the archive has no restore point \"%s\" after the backup %s",
+                                      plan->value, plan->backup->label),
+                    .hint =
+                        "If it is older, name an earlier backup with --backup. \"pgregent backup list\" shows them."));
+    }
+    if (replay->has_run_out && replay->reached >= replay->end) {
+        job_refuse(job,
+                   PROBLEM(.code = "target_out_of_range",
+                           .message = PHRASE("the archive has no commit after %s", plan->value),
+                           .detail = so_far, .hint = "To restore all that is archived, pass --to latest."));
     }
     if (replay->has_run_out || replay->is_promoted || *replay->fetch_error != '\0') {
         const uint64_t lsn = replay->reached != 0 ? replay->reached : plan->backup->first.lsn;

@@ -107,6 +107,7 @@ def test_on_the_host_of_the_primary_with_passwords_that_were_rotated_since(site)
 
 def test_to_a_named_point_and_to_an_lsn(site):
     primary = site.wait_healthy()
+    site.cli("backup now")
     site.write()
     first = site.take_moment()
     primary.sql("SELECT pg_create_restore_point('before the release')")
@@ -116,7 +117,11 @@ def test_to_a_named_point_and_to_an_lsn(site):
     for target, moment in ("'name:before the release'", first), (lsn, second):
         copy = site.json(f"restore --to {target} --beside")
         assert read_ledger(site[copy["node"]], copy["port"]) == moment.ids
-    assert 'no restore point "other"' in site.cli("restore --to name:other --beside", expect=1)
+    label = site.backups()[-1]["label"]
+    site.cli("backup now")
+    assert "--backup" in site.cli("restore --to 'name:before the release' --beside", expect=1)
+    copy = site.json(f"restore --to 'name:before the release' --backup {label} --beside")
+    assert read_ledger(site[copy["node"]], copy["port"]) == first.ids
     site.cli("restore --cancel")
 
 
