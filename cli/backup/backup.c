@@ -164,9 +164,13 @@ int run_backup_list(struct cli *cli)
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     json_t *backups = json_incref(json_object_get(cluster, "backups"));
     if (exit_code == EXIT_DONE && !json_is_object(backups)) {
-        exit_code = complain_of(EXIT_REFUSED, PROBLEM(.code = "backups_not_set_up",
-                                                      .message = "the cluster has no backup repository",
-                                                      .hint = "Run \"pgregent backup setup --repo\"."));
+        const json_t *lost =
+            find_by(json_object_get(cluster, "problems"), "reason_code", "backups_not_set_up");
+        exit_code = complain_of(EXIT_REFUSED, lost != NULL
+                                                  ? problem_decode(lost)
+                                                  : PROBLEM(.code = "backups_not_set_up",
+                                                            .message = "the cluster has no backup repository",
+                                                            .hint = "Run \"pgregent backup setup --repo\"."));
     }
     const json_t *running = json_object_get(backups, "running");
     if (exit_code == EXIT_DONE && *text_of(cluster, "leader") != '\0' &&

@@ -64,7 +64,7 @@ static void show_plan(const struct cli *cli, const json_t *plan)
     say("Plan for the backups of %s:\n", cli->arguments[0]);
     say("  - Use the stanza \"%s\" in %s, which every node that is up can reach.", text_of(plan, "stanza"),
         text_of(plan, "location"));
-    say(number_of(plan, "backups") > 0 ? " It has %lld backups.\n" : "\n",
+    say(number_of(plan, "backups") > 0 ? " Backups in it: %lld.\n" : "\n",
         (long long)number_of(plan, "backups"));
     say("  - %s pgBackRest %s.\n",
         offer_is_new() ? "Give every node these options and keys." : "Keep its options and keys.",
