@@ -23,9 +23,10 @@ enum {
     PROCESSES_MOST = 4,
 };
 
+static const char *const names[] = {"proof", "beside", "restore"}; /* By enum scratch_use. */
+
 void scratch_locate(struct job *job, enum scratch_use use, struct scratch *ret_scratch)
 {
-    static const char *const names[] = {"proof", "beside", "restore"};
     char directory[PATH_MAX];
     const char *wanted = job->config->scratch_dir;
     *ret_scratch = (struct scratch){.use = use};
@@ -72,8 +73,15 @@ static _Noreturn void refuse(struct job *job, const struct scratch *scratch, con
 void scratch_require_room(struct job *job, struct scratch *scratch, uint64_t size_bytes)
 {
     const uint64_t needed = size_bytes + RESERVE_BYTES;
-    /* It replaces the copy that is there. */
-    const uint64_t free_bytes = count_free_bytes(scratch) + tree_measure(scratch->home).allocated_bytes;
+    /* It replaces the copy that is there, and the leader ends a test restore for it. */
+    uint64_t free_bytes = count_free_bytes(scratch);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const bool gives_way = scratch->use != SCRATCH_PROOF || i == SCRATCH_PROOF;
+        free_bytes +=
+            gives_way
+                ? tree_measure(TEXT("%s/%s-%s", scratch->disks.list[0], names[i], job->node)).allocated_bytes
+                : 0;
+    }
     if (free_bytes < needed) {
         refuse(job, scratch,
                PHRASE("not enough disk space in %s for the backup (%" PRIu64 " MB needed, %" PRIu64
@@ -146,6 +154,7 @@ void scratch_fill(struct job *job, struct scratch *scratch, const struct plan *p
     task_progress(job, "restoring", 0);
     scratch_remove(job, scratch);
     options_add(&arguments, ARGUMENTS("restore", TEXT("--pg1-path=%s", scratch->data),
+                                      TEXT("--lock-path=%s/lock", scratch->home), /* Restores may overlap. */
                                       TEXT("--set=%s", plan->backup->label),
                                       TEXT("--target-timeline=%" PRIu32, plan->survey.timeline),
                                       "--log-level-console=detail"));

@@ -93,6 +93,17 @@ def test_a_gap_is_refused_and_followed_by_a_backup(site):
     site.cli("backup prove")
 
 
+def test_a_restore_does_not_wait_for_a_test_restore(site):
+    target, proof = site.pass_moment(), site.asked.start("pgregent backup prove")
+    running = site.wait_status(lambda status: (status["backups"]["running"] or {}).get("task") == "proof",
+                               "a test restore runs")["backups"]["running"]
+    copy = site.json(f"restore --to {target} --beside --node {running['node']}")
+    assert read_ledger(site[copy["node"]], copy["port"]) == target.ids
+    output = proof.communicate()[0]
+    assert proof.returncode == 0, output
+    site.cli("restore --cancel")
+
+
 def test_the_primary_takes_the_backup_if_its_port_is_blocked(site):
     primary = site.wait_healthy()
     with site.lab.wires.dropping("tcp dport 7435"):

@@ -180,6 +180,13 @@ static void start(struct backups *backups, const struct core *core, const json_t
     backups_call(backups, runner, node, memo, "start", arguments, CALL_MS);
 }
 
+/* A test restore would take the room and the time that an operator's restore needs. */
+static bool is_proof_in_the_way(const struct backups *backups, const struct core *core)
+{
+    const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
+    return json_text_is(restore, "state", "copying") || json_flag_at(restore, "is_under_way");
+}
+
 static void follow(struct backups *backups, const struct core *core, const json_t *memo, const json_t *task)
 {
     struct runner *runner = &backups->schedule;
@@ -198,6 +205,10 @@ static void follow(struct backups *backups, const struct core *core, const json_
         runner_retry_after(runner, HEARD_WITHIN_MS / 5);
     } else if (json_text_is(there, "state", "done")) {
         conclude(backups, core, memo, task, json_object_get(there, "result"), NULL);
+    } else if (json_text_is(task, "kind", "proof") && is_proof_in_the_way(backups, core)) {
+        json_t *next = backups_revise(memo, core);
+        (void)json_object_del(next, "task");
+        job_save(&runner->job, BACKUPS_MEMO, next);
     } else if (json_text_is(there, "state", "failed")) {
         fail(backups, core, memo, task, problem_decode(json_object_get(there, "problem")), false);
     } else if (json_text_is(there, "state", "interrupted") ||
@@ -238,6 +249,10 @@ static uint32_t choose_node(struct backups *backups, const struct core *core, co
     }
     if (conflicts_find(backups->host, core, INTENT_BACKUP, &why)) {
         runner_say(&backups->schedule, "%s", why.message);
+        return NO_NODE;
+    }
+    if (strcmp(kind, "proof") == 0 && is_proof_in_the_way(backups, core)) {
+        runner_say(&backups->schedule, "a copy of the past is being made");
         return NO_NODE;
     }
     if (!backups_primary_is_up(core) || (users & NODE_BIT(primary)) == 0) {
