@@ -90,6 +90,7 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     site.fail_over()
     site.cli("backup prove")
     site.cli("rotate passwords")
+    site.take_moment()
 
     db4 = Machine(lab, "db4", "10.0.0.14", site.version)
     site.repository.attach(db4)
@@ -100,7 +101,6 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     site.machines.append(db4)
     site.cli("switchover main --to db4 --yes --wait")
     site.cli("backup now")
-    site.take_moment()
     check_keys_stay_with_the_agents(site)
 
     # Nothing that the restore has set overrides the cluster's settings.
