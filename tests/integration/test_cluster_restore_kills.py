@@ -69,7 +69,8 @@ def pass_moments(site):
 @pytest.mark.parametrize("is_restoring, points", [
     pytest.param(True, ["scratch.filled", "scratch.replayed", "restore.ready"], id="copying"),
     pytest.param(True, ["restore.sealed", "journal.half_out", "aside.moved_out", "aside.kept", "restore.moved",
-                        "journal.half_in", "restore.installed"], id="installing"),
+                        "restore.installed"], id="installing"),
+    pytest.param(True, ["journal.half_in"], id="moving"),  # The next worker completes that before its own steps.
     pytest.param(False, ["journal.half_out", "aside.moved_out", "aside.kept", "clone.copied", "clone.installing"],
                  id="cloning")])
 def test_the_leader_and_an_agent_with_its_worker(site, is_restoring, points):
