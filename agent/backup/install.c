@@ -164,6 +164,7 @@ void verb_restore(struct job *job)
         const uint32_t epoch = job->epoch + 1; /* The restore is about to begin it. */
         if (journal_has_server(job)) {
             aside_free_name(job, epoch);
+            clone_remove_leftovers(job);
         }
         aside_keep_data(job, epoch);
         journal_make_directory(job);

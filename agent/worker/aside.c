@@ -11,7 +11,6 @@
 
 #include "agent/postmaster.h"
 #include "agent/settings.h"
-#include "agent/worker/clone.h"
 #include "agent/worker/journal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/places.h"
@@ -203,6 +202,12 @@ void aside_free_name(struct job *job, uint32_t epoch)
     }
 }
 
+bool aside_has_kept(struct job *job, uint32_t epoch)
+{
+    char directory[PATH_MAX];
+    return path_exists(TEXT("%s" KEPT_PREFIX "%u", aside_make_directory(job, directory), epoch));
+}
+
 void aside_keep_data(struct job *job, uint32_t epoch)
 {
     char directory[PATH_MAX];
@@ -210,7 +215,6 @@ void aside_keep_data(struct job *job, uint32_t epoch)
     const char *old = TEXT("%s/old", job->work);
     if (journal_has_server(job) && !path_exists(kept)) {
         places_require_movable(job);
-        clone_remove_leftovers(job);
         server_stop_immediately(job);
         journal_move_out(job);
         journal_write(job, JOURNAL_DAMAGED);

@@ -18,8 +18,10 @@ void aside_configure(struct job *job, const char *directory, const char *more);
 /* Stops the server in @directory, if there is one, and deletes it on all its disks. */
 void aside_remove(struct job *job, const char *directory);
 
-/* Stops the node's server and keeps its data, once for each @epoch. The node is left as after a discard (journal.h). */
+/* Stops the node's server and keeps its data, once for each @epoch. The node is left as after a discard (journal.h).
+ * A server that is to be kept must have no leftovers of a clone. */
 void aside_keep_data(struct job *job, uint32_t epoch);
+bool aside_has_kept(struct job *job, uint32_t epoch);
 /* Renames what is kept for @epoch already, so that the node's present data can be kept too. */
 void aside_free_name(struct job *job, uint32_t epoch);
 

@@ -443,8 +443,12 @@ void verb_reclone(struct job *job)
         places_require_movable(job);
         primary_identify(job, &primary);
         node_verify_programs(job);
-        if (json_count_at(job->arguments, "restored_epoch") != 0) {
-            aside_keep_data(job, (uint32_t)json_count_at(job->arguments, "restored_epoch"));
+        const uint32_t restored_epoch = (uint32_t)json_count_at(job->arguments, "restored_epoch");
+        if (restored_epoch != 0) {
+            if (journal_has_server(job) && !aside_has_kept(job, restored_epoch)) {
+                clone_remove_leftovers(job);
+            }
+            aside_keep_data(job, restored_epoch);
         }
         discard_before_stop(job, &primary);
         if (!has_fresh_copy(job)) {
