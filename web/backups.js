@@ -75,11 +75,12 @@ function restoreState(it) {
  * @param {Cluster} cluster
  */
 export function restore({ restore: it }) {
-  return it && it.state !== "finished" && panel("restore", it.beside ? "Copy of the past" : "Restore",
-    h("p", h("strong", `To ${it.target}, on ${it.node}`), " ", restoreState(it)),
-    progress(it), it.waits_for && note(it.waits_for), it.problem && h("p", it.problem.message),
-    it.last_commit && note(`Its last commit is from ${it.last_commit}.`),
-    it.port !== null && h("p", `To query it, run on ${it.node} as postgres: `,
-      h("code", `psql -h ${it.socket_dir} -p ${it.port}`)),
-    note(`From the backup ${it.backup}. Started by ${it.operator} at ${time(it.time)}.`));
+    return it && it.state !== "finished" &&
+           panel("restore", it.beside ? "Copy of the past" : "Restore",
+                 h("p", h("strong", `To ${it.target}, on ${it.node}`), " ", restoreState(it)), progress(it),
+                 it.waits_for && note(it.waits_for), it.problem && h("p", it.problem.message),
+                 it.last_commit && note(`Its last commit is from ${it.last_commit}.`),
+                 it.port !== null && h("p", `To query it as postgres, run on ${it.node}: `,
+                                       h("code", `psql -h ${it.socket_dir} -p ${it.port}`)),
+                 note(`From the backup ${it.backup}. Started by ${it.operator} at ${time(it.time)}.`));
 }

@@ -83,5 +83,5 @@ bool pgbackrest_on_line(struct job *job, void *data, const char *line)
     if (end != NULL) {
         task_progress(job, data, (int)strtol(start, NULL, 10));
     }
-    return strstr(line, " DETAIL: ") != NULL || strstr(line, " INFO: ") != NULL;
+    return strstr(line, " DETAIL") != NULL || strstr(line, " INFO: ") != NULL;
 }

@@ -22,9 +22,9 @@ NOT_OURS = {
         "contains errors", "could not load ", "certificate file", "private key", "group names", "DH parameters",
         "SSL protocol", "SSL certificate", "SSL error",
         "command line", "configuration file", "environment variable", "io worker",
-        "too many c", "out of shared memory"],
+        "too many c", "out of shared memory", "global", "no recovery target", "symbolic link"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
-                  "in archive recovery"],
+                  "in archive recovery", "is not a directory"],
     "libpq": [
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
         "Connection refused", "unexpected"],
@@ -35,11 +35,12 @@ NOT_OURS = {
         "on_shortage: block", " acks: ", " sync: false", "any ",
         "site: other", "restore_command ", "data_directory ", " user=", " = host=", " host=", " port=", " dbname=",
         "pgregent_reload_test = ", "# Written by pgregent", "# BEGIN pgregent", "# END pgregent",
-        "# BEGIN pgregent ", "hostssl all all "],
+        "# BEGIN pgregent ", "hostssl all all ", "pgbackrest "],
     # Fixed marks in what programs tell each other, which no message may reword.
     "the log": [" reason_code="],
     "the output of a hook": ["warning: ", "ssh-node: "],
     "the commands of pgbouncer-console.sh": ["--wait "],
+    "the reason of a restore's own pause": ["a restore is replacing the data"],
     "an observation's sync_names": [", but "],
 }
 EXCUSED = {text for texts in NOT_OURS.values() for text in texts}

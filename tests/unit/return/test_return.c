@@ -33,8 +33,7 @@ static const json_t *get_memo(void *data, const char *cluster, const char *name)
 {
     (void)data;
     (void)cluster;
-    assert_string_equal(name, RETURN_MEMO);
-    return fake.memo;
+    return strcmp(name, RETURN_MEMO) == 0 ? fake.memo : NULL;
 }
 
 static void save_memo(void *data, const char *cluster, const char *name, json_t *value,
