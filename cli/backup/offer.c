@@ -79,26 +79,31 @@ static int read_options(const struct cli *cli, const char *stanza, json_t *optio
     return ERR_OK;
 }
 
-/* Without --repo, the options change the present repository. With it, only the retention is carried over. */
+/* The options change the present repository. If they name a place, only the retention is carried over. */
 static json_t *define(const struct cli *cli, const json_t *present, struct error *err)
 {
     const char *stanza = cli->options[OPTION_STANZA] != NULL ? cli->options[OPTION_STANZA]
                          : present != NULL                   ? text_of(present, "stanza")
                                                              : cli->arguments[0];
-    json_t *before = json_object_get(present, "options");
-    const bool is_other = cli->options[OPTION_REPO] != NULL &&
-                          (cli->options[OPTION_REPO_CONFIG] != NULL ||
-                           strcmp(cli->options[OPTION_REPO], text_of(present, "location")) != 0);
-    json_t *options = before != NULL && !is_other ? json_deep_copy(before) : json_object();
+    json_t *options = json_object(), *before = keep_json(json_deep_copy(json_object_get(present, "options")));
     if (read_options(cli, stanza, options, err) != ERR_OK) {
         json_decref(options);
         return NULL;
     }
-    if (json_object_get(options, "repo1-retention-full") == NULL) {
-        (void)json_object_set(options, "repo1-retention-full",
-                              json_object_get(before, "repo1-retention-full"));
-        (void)json_object_set(options, "repo1-retention-full-type",
-                              json_object_get(before, "repo1-retention-full-type"));
+    const bool is_other = cli->options[OPTION_REPO] != NULL
+                              ? cli->options[OPTION_REPO_CONFIG] != NULL ||
+                                    strcmp(cli->options[OPTION_REPO], text_of(present, "location")) != 0
+                              : json_object_get(options, "repo1-path") != NULL;
+    /* The number and its unit go together: without a unit, pgBackRest counts backups and not days. */
+    const bool has_retention = json_object_get(options, "repo1-retention-full") != NULL;
+    const char *name;
+    json_t *value;
+    json_object_foreach(before, name, value)
+    {
+        if (json_object_get(options, name) == NULL &&
+            (starts_with(name, "repo1-retention-full") ? !has_retention : !is_other)) {
+            (void)json_object_set(options, name, value);
+        }
     }
     json_t *definition = keep_json(repository_define(cli->options[OPTION_REPO], stanza, options, err));
     if (definition != NULL) {

@@ -148,6 +148,30 @@ def test_only_an_agent_gets_the_keys_from_an_agent(site):
         assert answer["code"] != 0 and not answer.get("result")
 
 
+def test_a_retention_without_a_unit_counts_backups(site):
+    command = "backup setup --dry-run --repo-config /root/count.conf"
+    site.asked.run("echo repo1-retention-full=2 >/root/count.conf")
+    assert site.json(command)["retention"] == "2 full backups"
+    site.asked.run("echo process-max=2 >/root/count.conf")
+    assert site.json(command)["retention"] == "14 days"
+
+
+def test_a_node_without_pgbackrest_is_no_candidate_for_a_switchover(site):
+    node = site.others(site.wait_healthy(can_fail_over=True))[-1]
+    node.run("mv /usr/bin/pgbackrest /root; rm /var/lib/pgregent-agent/backup/repository")
+    wait_for(lambda: "repository_missing" in site.problems(), "status warns", every=0.3)
+    assert "pgBackRest is not installed" in site.cli(f"switchover --to {node.name} --yes", expect=REFUSED)
+    node.run("mv /root/pgbackrest /usr/bin")
+    site.wait_status(lambda status: not status["backups"]["pending_nodes"], "the node has the repository again")
+
+
+def test_a_cluster_that_is_adopted_anew_asks_for_its_schedule(site):
+    site.cli("spec main >/root/main.yaml; pgregent forget main --yes; pgregent apply -f /root/main.yaml --wait")
+    wait_for(lambda: "backups_not_set_up" in site.problems(), "status warns", every=0.3)
+    site.cli("backup setup --yes")
+    assert "backups_not_set_up" not in site.problems() and site.status()["backups"]["restorable_from"]
+
+
 def test_backups_are_turned_off_and_on_again(site):
     client, count = site.client(), len(site.backups())
     site.cli("backup off --yes")
