@@ -49,7 +49,7 @@ void roles_renew(struct job *job, const json_t *server)
         ARGUMENTS(
             json_text_at(server, "socket_dir"), TEXT("%" PRIu64, json_count_at(server, "port")), "postgres",
             "-c default_transaction_read_only=off -c log_min_error_statement=panic -c log_statement=none"
-            " -c session_preload_libraries= -c session_replication_role=replica " PG_OWN_OPTIONS),
+            " -c client_min_messages=warning -c session_preload_libraries= -c session_replication_role=replica " PG_OWN_OPTIONS),
         0);
     run(job, connection, "BEGIN");
     put_role(job, connection, INIT_CONTROLLER_ROLE,

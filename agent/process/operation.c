@@ -22,6 +22,7 @@ struct operation {
     struct agent_config config;
     char *request;
     struct json_reader reader;
+    bool may_be_killed; /* The server for a backup on a standby always ends that way. */
     operation_cb cb;
     void *data;
 };
@@ -80,12 +81,15 @@ static void on_read(uv_stream_t *socket, ssize_t length, const uv_buf_t *buffer)
 
 static void on_worker_exit(uv_process_t *process, int64_t status, int signal)
 {
+    const struct operation *operation = process->data;
     if (status != 0 || signal != 0) {
-        log_warning("operation.killed",
-                    "pid=%d status=%d signal=%d reason_code=worker_failed "
-                    "msg=\"a worker process ended unexpectedly\"",
-                    process->pid, (int)status, signal);
-        anchor_resume(&((struct operation *)process->data)->config);
+        if (signal != SIGKILL || !operation->may_be_killed) {
+            log_warning("operation.killed",
+                        "pid=%d status=%d signal=%d reason_code=worker_failed "
+                        "msg=\"a worker process ended unexpectedly\"",
+                        process->pid, (int)status, signal);
+        }
+        anchor_resume(&operation->config);
 #ifdef PGREGENT_FAILPOINTS
         (void)unsetenv("PGREGENT_FAILPOINT"); /* The next worker has to get past it. */
 #endif
@@ -128,6 +132,7 @@ struct operation *operation_start(uv_loop_t *loop, const struct agent_config *co
     struct operation *operation = allocate(sizeof *operation);
     *operation =
         (struct operation){.n_handles = 2, .config = *config, .request = text, .cb = cb, .data = data};
+    operation->may_be_killed = json_text_is(json_object_get(request, "arguments"), "kind", "server");
     n_operations++;
     (void)uv_pipe_init(loop, &operation->socket, 0);
     int rv = spawn(loop, operation);
