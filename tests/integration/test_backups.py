@@ -166,7 +166,17 @@ def test_a_node_without_pgbackrest_is_no_candidate_for_a_switchover(site):
 
 
 def test_a_cluster_that_is_adopted_anew_asks_for_its_schedule(site):
-    site.cli("spec main >/root/main.yaml; pgregent forget main --yes; pgregent apply -f /root/main.yaml --wait")
+    """Its archiving fails then, as after a major upgrade."""
+    primary = site.wait_healthy()
+    site.cli("spec main >/root/main.yaml; pgregent forget main --yes")
+    primary.run("chmod 0 /var/lib/pgregent-agent/pgbackrest.conf")
+    site.write()
+    primary.sql("SELECT pg_switch_wal()")
+    wait_for(lambda: primary.value("SELECT (last_failed_time > last_archived_time)::int FROM pg_stat_archiver"),
+             "archiving fails")
+    site.cli("apply -f /root/main.yaml --wait")
+    site.wait_status(lambda status: (status["archive"] or {}).get("failing"), "the leader sees that")
+    primary.run("chmod 600 /var/lib/pgregent-agent/pgbackrest.conf")
     wait_for(lambda: "backups_not_set_up" in site.problems(), "status warns", every=0.3)
     site.cli("backup setup --yes")
     assert "backups_not_set_up" not in site.problems() and site.status()["backups"]["restorable_from"]

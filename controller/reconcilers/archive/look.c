@@ -197,6 +197,10 @@ static void run_look(struct action *action, int step)
         return;
     case DECIDE:
         action->error.code = ERR_OK; /* The old primary need not answer. */
+        if (progress->segment_bytes == 0 && archiver->mode == ARCHIVE_ON) { /* The first look. */
+            progress->segment_bytes = archiver->segment_bytes;
+            progress_note_primary(progress, record, archiver->next_segment, archiver->has_archived_history);
+        }
         if (progress_count_inherited(progress, record) > 0 ? awaits_confirmation(watch, record)
                                                            : !has_question(watch)) {
             action_go(action, FINISH);
