@@ -23,7 +23,7 @@
  * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced.
  *
  * The result of `status` has this member. Each slot holds one task, whose "state" is "running", "done", "failed" or
- * "interrupted".
+ * "interrupted". "is_outdated" means that `use` is needed again, as after a major upgrade has changed the data directory.
  *
  *     "backup": {"repository": "ID", "kept": ["/var/lib/…/before-restore-…"],
  *                "tasks": {"work": {"id": 7, "kind": "backup", "state": "running", "phase": "copying", "percent": 40}}} */

@@ -9,6 +9,7 @@ from lab.controllers import ROOT
 from lab.guides import adapt, blocks
 from lab.installation import NEWEST, POOLED_DSN, TOKEN, Installation, ask
 from lab.machines import Machine, wait_until_healthy
+from lab.repositories import SharedPath
 from lab.waits import wait_for
 from lab.writer import check
 
@@ -313,6 +314,33 @@ def test_major_upgrade(lab, moves):
     for is_old in (True, False):  # The new release counts timelines from 1 again.
         verdict = check([each for each in ledger if (each.end < paused) == is_old], *site.machines)
         assert verdict.sound, verdict
+
+
+@pytest.mark.needs("postgres-16")
+@pytest.mark.on_request
+def test_backups_go_on_after_a_major_upgrade(lab):
+    guide, repository = Upgrade(lab), SharedPath(lab)
+    site, paste = guide.site, guide.paste
+    db1, db2, db3 = site.machines
+    for machine in site.machines:
+        repository.attach(machine)
+    db1.run(f"pgregent backup setup --repo {repository.url} --prove-every 0 --yes")
+    guide.hold_clients()
+    paste(db1, guide.convert)
+    paste(db1, "cp -a /etc/postgresql/$OLD/main/pgregent.conf /etc/postgresql/$NEW/main/")
+    paste(db1, guide.start)
+    guide.everywhere(guide.resume)
+    for machine in (db2, db3):
+        paste(machine, guide.prepare)
+        paste(machine, guide.copy)
+    paste(db1, guide.apply)
+    for machine in site.machines:
+        machine.use(NEWEST)
+    site.wait_healthy(can_fail_over=True)
+    assert "--force" in db1.run("pgregent backup setup --yes", expect=3)
+    db1.run("pgregent backup setup --force --yes")
+    switch_over(site, db2)
+    db1.run("pgregent backup prove")
 
 
 @pytest.mark.needs("postgres-16")

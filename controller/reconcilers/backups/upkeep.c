@@ -32,7 +32,9 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
         }
     }
     /* A restore from another repository gives that to its node first. */
-    if (said == NULL || memo == NULL || json_text_is(said, "repository", json_text_at(memo, "repository")) ||
+    if (said == NULL || memo == NULL ||
+        (json_text_is(said, "repository", json_text_at(memo, "repository")) &&
+         !json_flag_at(said, "is_outdated")) ||
         json_flag_at(backups_memo(backups, core, RESTORE_MEMO), "is_replacing")) {
         backups->nodes[node].problem.message[0] = '\0';
         return false;
