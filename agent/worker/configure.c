@@ -374,8 +374,8 @@ static void try(struct job *job)
         !trial_has(trial, "cause")) {
         if (trial_has(trial, "confirm_by")) {
             set_deadline(job, trial);
-            rollback_save(job, trial);
         }
+        rollback_save(job, trial); /* The files may have moved, as in a major upgrade. */
         return;
     }
     begin_trial(job, &change);
