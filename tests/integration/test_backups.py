@@ -158,10 +158,10 @@ def test_a_retention_without_a_unit_counts_backups(site):
 
 def test_a_node_without_pgbackrest_is_no_candidate_for_a_switchover(site):
     node = site.others(site.wait_healthy(can_fail_over=True))[-1]
-    node.run("mv /usr/bin/pgbackrest /root; rm /var/lib/pgregent-agent/backup/repository")
+    node.run("mount --bind /bin/false /usr/bin/pgbackrest; rm /var/lib/pgregent-agent/backup/repository")
     wait_for(lambda: "repository_missing" in site.problems(), "status warns", every=0.3)
     assert "pgBackRest is not installed" in site.cli(f"switchover --to {node.name} --yes", expect=REFUSED)
-    node.run("mv /root/pgbackrest /usr/bin")
+    node.run("umount /usr/bin/pgbackrest")
     site.wait_status(lambda status: not status["backups"]["pending_nodes"], "the node has the repository again")
 
 
