@@ -14,6 +14,8 @@
 #include "agent/worker/server.h"
 #include "base/json_stream.h"
 
+#define TOKEN_PATH(repository) TEXT("%s/.pgregent-test", (repository)->location)
+
 enum { LOOK_EVERY_MS = 50 };
 
 /* --- Setting a repository up */
@@ -22,7 +24,7 @@ enum { LOOK_EVERY_MS = 50 };
 static void prove_shared(struct job *job, const struct repository *repository)
 {
     char text[REPOSITORY_ID_SIZE];
-    const char *path = TEXT("%s/.pgregent-test", repository->location);
+    const char *path = TOKEN_PATH(repository);
     if (access(repository->location, W_OK) != 0) {
         job_refuse(job, PROBLEM(.code = "repository_unusable",
                                 .message = PHRASE("%s is not a directory that PostgreSQL's user may write to",
@@ -74,6 +76,12 @@ static void test(struct job *job)
         prove_shared(job, &survey.repository);
     }
     survey_open(job, &survey);
+    /* The leader refuses another cluster's repository, so no host would take the token. */
+    if (*survey.repository.location == '/' && survey.catalog.version >= job->version &&
+        survey.catalog.system_identifier !=
+            strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10)) {
+        (void)unlink(TOKEN_PATH(&survey.repository));
+    }
     json_t *shown = describe(job, &survey.repository);
     const bool has_timeout =
         server_show(job, "archive_timeout", &program) != NULL && strcmp(program.output, "0") != 0;
