@@ -123,6 +123,7 @@ def test_guides_are_for_present_hosts_from_init(words, allowed):
 
 
 def test_every_port_of_an_installation_is_documented():
-    files = ("setup/setup.h", "setup/invitation/token.h", "setup/postgres/locate.c", "setup/pooler/installed.c", "cluster/agent_protocol.h")
+    files = ("setup/setup.h", "setup/invitation/token.h", "setup/postgres/locate.c", "setup/pooler/installed.c", "cluster/agent_protocol.h",
+             "cluster/repository.h")
     ports = {port for name in files for port in re.findall(r"_PORT = (\d{4})\b", (ROOT / name).read_text())}
     assert set(re.findall(r"^\| (\d+) \|", (ROOT / "docs/setup.md").read_text(), re.MULTILINE)) == ports
