@@ -6,7 +6,7 @@
 
 struct option_use {
     enum option_id id;
-    const char *help; /* NULL: as in OPTION_MAP. */
+    const char *help;     /* NULL: as in OPTION_MAP. */
     const char *synopsis; /* Likewise. */
 };
 

@@ -33,7 +33,7 @@ struct bundle {
     int origin_port, version;
     const char *system_identifier;
     const char *first_identifier; /* Only between containers. NULL: the same. */
-    json_t *settings; /* Those of its configuration files that suit any host. */
+    json_t *settings;             /* Those of its configuration files that suit any host. */
     json_t *
         declared; /* The same for its declared parameters, until the controllers send this node's. May be NULL. */
     const char *hba, *ident;

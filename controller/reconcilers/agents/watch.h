@@ -88,7 +88,7 @@ struct contact {
     char version[32];
     char trouble[sizeof((struct error *)0)->message];
     json_t *progress;
-    json_t *findings;           /* Problems of its PgBouncer, for `check`. */
+    json_t *findings; /* Problems of its PgBouncer, for `check`. */
     json_t *backup;
     json_t *settings;           /* As it has sent them, */
     uint64_t settings_asked_ms; /* in answer to the request of that time. */
