@@ -206,8 +206,8 @@ def compare_restores(bench: Bench, runs: int) -> list[object]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="./dev bench backups", description=__doc__.partition(":")[0])
-    parser.add_argument("--scale", type=count_of, default=100,
-                        help="a multiple of 10; the default of 100 is 1.5 GB of data, and needs about 16 GB of memory")
+    parser.add_argument("--scale", type=count_of, default=50,
+                        help="a multiple of 10; the default of 50 is 777 MB of data, whose copies are all in memory")
     parser.add_argument("--runs", type=count_of, default=3)
     parser.add_argument("--only", choices=("backup", "restore"))
     options = parser.parse_args()
