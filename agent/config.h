@@ -1,4 +1,4 @@
-/* The agent's configuration, /etc/pgregent/agent.yaml. What each key means: docs/agent.md. */
+/* The agent's configuration, /etc/pgregent/agent.yaml. What each key means: docs/reference/agent.md. */
 #ifndef AGENT_CONFIG_H
 #define AGENT_CONFIG_H
 

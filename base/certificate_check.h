@@ -1,5 +1,5 @@
 /* Would the other controllers and the command line accept a controller's certificate? This makes their checks
- * in advance and says how to correct what fails. The requirements are listed in docs/security.md. */
+ * in advance and says how to correct what fails. The requirements are listed in docs/reference/security.md. */
 #ifndef BASE_CERTIFICATE_CHECK_H
 #define BASE_CERTIFICATE_CHECK_H
 

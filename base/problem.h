@@ -9,7 +9,7 @@
 
 /* It borrows its texts. A part that is missing is NULL or "". */
 struct problem {
-    const char *code; /* Stable, and listed in docs/problems.md: "standby_down". */
+    const char *code; /* Stable, and listed in docs/reference/problems.md: "standby_down". */
     const char
         *subject; /* The name of the node, controller, frontend, hook or slot that the code is about. */
     const char *message; /* "standby pg3 is down" */

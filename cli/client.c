@@ -90,7 +90,7 @@ static CURL *open_curl(struct cli *cli)
     return curl;
 }
 
-/* The API's codes come with an HTTP status for each kind (docs/api.md). */
+/* The API's codes come with an HTTP status for each kind (docs/reference/api.md). */
 static int exit_code_of(long status)
 {
     switch (status) {

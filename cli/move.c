@@ -268,7 +268,7 @@ static int warn_of_losses(struct cli *cli)
                         PROBLEM(.message = PHRASE("logical replication slot \"%s\" will be left behind",
                                                   text_of(slot, "name")),
                                 .detail = "Its consumer cannot continue on the new primary.",
-                                .hint = "See docs/slots.md."));
+                                .hint = "See docs/reference/slots.md."));
         }
     }
     json_decref(cluster);

@@ -1,4 +1,4 @@
-/* The privileges of the roles that `init` creates, as in docs/manual.md. A restore grants them again. */
+/* The privileges of the roles that `init` creates, as in docs/reference/manual.md. A restore grants them again. */
 #ifndef CLUSTER_GRANTS_H
 #define CLUSTER_GRANTS_H
 

@@ -1,4 +1,4 @@
-/* A hook as a controller's configuration has it: docs/configuration.md. */
+/* A hook as a controller's configuration has it: docs/reference/configuration.md. */
 #ifndef CLUSTER_HOOK_CONFIG_H
 #define CLUSTER_HOOK_CONFIG_H
 
@@ -24,7 +24,7 @@ enum run_on {
 struct hook_config {
     char name[NAME_SIZE];
     char command[PATH_SIZE_MAX]; /* Absolute. */
-    bool is_agent;               /* No command: the nodes' agents are called instead (docs/agent.md). */
+    bool is_agent;               /* No command: the nodes' agents are called instead (docs/reference/agent.md). */
     uint32_t events;             /* 1 << enum hook_event */
     enum run_on run_on;
     bool is_elsewhere; /* RUN_ON_EVERY on a witness, which has no pooler and only asks the others. */

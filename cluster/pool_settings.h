@@ -1,4 +1,4 @@
-/* The settings of the PgBouncers from `init` (docs/pgbouncer.md). They are custom parameters of PostgreSQL, so they are
+/* The settings of the PgBouncers from `init` (docs/reference/pgbouncer.md). They are custom parameters of PostgreSQL, so they are
  * declared, tried and copied like any other, and each agent reads them from the primary. */
 #ifndef CLUSTER_POOL_SETTINGS_H
 #define CLUSTER_POOL_SETTINGS_H

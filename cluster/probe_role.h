@@ -1,4 +1,4 @@
-/* The ordinary role as which the controllers test the poolers of `pgregent init` (docs/setup.md). */
+/* The ordinary role as which the controllers test the poolers of `pgregent init` (docs/reference/setup.md). */
 #ifndef CLUSTER_PROBE_ROLE_H
 #define CLUSTER_PROBE_ROLE_H
 

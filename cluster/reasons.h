@@ -1,4 +1,4 @@
-/* The reason codes on which a program of ours acts. docs/problems.md lists all codes. */
+/* The reason codes on which a program of ours acts. docs/reference/problems.md lists all codes. */
 #ifndef CLUSTER_REASONS_H
 #define CLUSTER_REASONS_H
 

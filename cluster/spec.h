@@ -1,5 +1,5 @@
 /* The cluster specification: what an operator applies, and what every controller holds in the same words.
- * Defaults and their reasons: docs/configuration.md. Times are milliseconds, sizes bytes. */
+ * Defaults and their reasons: docs/reference/configuration.md. Times are milliseconds, sizes bytes. */
 #ifndef CLUSTER_SPEC_H
 #define CLUSTER_SPEC_H
 

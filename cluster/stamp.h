@@ -1,4 +1,4 @@
-/* The setting pgregent.stamp on a node (docs/protocol.md). */
+/* The setting pgregent.stamp on a node (docs/internals/protocol.md). */
 #ifndef CLUSTER_STAMP_H
 #define CLUSTER_STAMP_H
 

@@ -1,4 +1,4 @@
-/* The waits that decide how long an outage lasts and have no setting of their own. docs/outages.md lists them by event. */
+/* The waits that decide how long an outage lasts and have no setting of their own. docs/reference/timeouts.md lists them by event. */
 #ifndef CLUSTER_WAITS_H
 #define CLUSTER_WAITS_H
 

@@ -1,4 +1,4 @@
-"""Fault tests of the whole product, in the manner of Jepsen: docs/verification.md. The hosts are those of tests/lab."""
+"""Fault tests of the whole product, in the manner of Jepsen: docs/internals/verification.md. The hosts are those of tests/lab."""
 import os
 import pathlib
 import re

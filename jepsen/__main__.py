@@ -80,7 +80,7 @@ def campaign_name(word):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="./dev jepsen", description="Fault tests: docs/verification.md",
+    parser = argparse.ArgumentParser(prog="./dev jepsen", description="Fault tests: docs/internals/verification.md",
                                      epilog="Exit code: 0 valid, 1 invalid, 3 unknown.")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     command = commands.add_parser("check", help="judge one history in Jepsen's notation")
@@ -90,7 +90,7 @@ def main():
     command.add_argument("--level", choices=append.LEVELS, default="strong-snapshot-isolation",
                          help="for transactions on lists; default: %(default)s")
     command.set_defaults(run=check)
-    command = commands.add_parser("totals", help="add the ledger up, also in docs/verification.md")
+    command = commands.add_parser("totals", help="add the ledger up, also in docs/internals/verification.md")
     command.set_defaults(run=lambda _: print(totals.write(campaigns.read_ledger())))
     command = commands.add_parser("nightly", help="all campaigns, each as long as the others")
     command.add_argument("--minutes", type=float, default=60, help="begin runs for so long; default: %(default)s")

@@ -1,4 +1,4 @@
-"""The results section of docs/verification.md, computed from the ledger. It details every run, and says
+"""The results section of docs/internals/verification.md, computed from the ledger. It details every run, and says
 how many of them tested the current code."""
 import collections
 import functools
@@ -9,7 +9,7 @@ import textwrap
 from jepsen import ROOT
 from jepsen.campaigns import CAMPAIGNS
 
-PAGE = ROOT / "docs/verification.md"
+PAGE = ROOT / "docs/internals/verification.md"
 BEGIN, END = "<!-- ./dev jepsen totals -->\n", "<!-- end of totals -->\n"
 # Git pathspecs.
 PRODUCT = ("agent", "base", "cli", "cluster", "controller", "health", "hooks", "packaging", "raftlog", "setup", "yaml",

@@ -1,4 +1,4 @@
-# A cluster of a primary and two standbys, for `pgregent apply -f main.yaml`. All keys: configuration.md.
+# A cluster of a primary and two standbys, for `pgregent apply -f main.yaml`. All keys: reference/configuration.md.
 
 cluster: main
 

@@ -1,4 +1,4 @@
-# The controller c1: /etc/pgregent/pgregent.yaml on the first of three hosts. All keys: configuration.md.
+# The controller c1: /etc/pgregent/pgregent.yaml on the first of three hosts. All keys: reference/configuration.md.
 
 name: c1
 data_dir: /var/lib/pgregent/record

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Writes docs/commands.md from what the programs print for --help.
+"""Writes docs/reference/commands.md from what the programs print for --help.
 
     tools/command_reference.py [--check] BUILD
 
@@ -17,7 +17,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "packaging"))
 import helptext  # noqa: E402
 
-PAGE = ROOT / "docs/commands.md"
+PAGE = ROOT / "docs/reference/commands.md"
 WIDTH = 110
 INTRODUCTION = """# Commands
 

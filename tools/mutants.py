@@ -28,7 +28,7 @@ RUNS_AT_ONCE = 3  # They wait more than they work.
 
 @dataclasses.dataclass
 class Mutant:
-    name: str  # Begins with the rule, as in docs/protocol.md.
+    name: str  # Begins with the rule, as in docs/internals/protocol.md.
     what: str  # What the code does then.
     model: str = ""  # The same change in tests/model/failover.pml.
     simulator: bool = False  # It is in the core, where the simulator has to find it.

@@ -34,7 +34,7 @@ CI runs in turns:
   versions               more scenarios on each older PostgreSQL
   frontends              hooks with the newest PgBouncer and HAProxy
   jepsen-request         more fault tests
-  valgrind, model, conditions, mutants, fuzz: see docs/verification.md
+  valgrind, model, conditions, mutants, fuzz: see docs/internals/verification.md
 
 sim-fresh and fuzz-fresh draw new seeds, so CI does not run them."""
 

@@ -1,7 +1,7 @@
 /* Whether this host's PgBouncer, and its server, may admit clients. No I/O and no clock.
  *
  * A client with a list of hosts moves on when a port is closed, but not after a login or an error. So a pooler that
- * leads to the wrong server, or cannot get to the right one, has to close. The rules are in docs/agent.md. Closing
+ * leads to the wrong server, or cannot get to the right one, has to close. The rules are in docs/reference/agent.md. Closing
  * needs fresh evidence, and so does opening: in doubt the pooler stays as it is. */
 #ifndef AGENT_GUARD_H
 #define AGENT_GUARD_H

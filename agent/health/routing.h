@@ -2,7 +2,7 @@
  *
  * Patroni answers from a lease. pgregent has none, and the controllers may be down, so the agent weighs evidence:
  * its own server, the other nodes' agents, and the leader while there is one. The rules are in
- * docs/integrations.md. A wrong answer misroutes clients but loses no commit, because an old primary cannot
+ * docs/reference/integrations.md. A wrong answer misroutes clients but loses no commit, because an old primary cannot
  * acknowledge one. */
 #ifndef AGENT_ROUTING_H
 #define AGENT_ROUTING_H

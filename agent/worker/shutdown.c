@@ -241,7 +241,7 @@ static bool has_delivered_wal(const struct job *job, struct senders *senders)
     return senders->are_listed && senders->left.n == 0;
 }
 
-/* The limits are those of docs/agent.md, "Shutdowns". */
+/* The limits are those of docs/reference/agent.md, "Shutdowns". */
 static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, bool is_patient)
 {
     struct activity checkpointer = {0};

@@ -1,5 +1,5 @@
 /* Copies a standby that the controller has proposed, and proves that the result is as good as a copy of the primary
- * (R11 in docs/protocol.md). It changes nothing on that standby. */
+ * (R11 in docs/internals/protocol.md). It changes nothing on that standby. */
 #ifndef AGENT_STANDBY_COPY_H
 #define AGENT_STANDBY_COPY_H
 

@@ -22,7 +22,7 @@ static int report_rejection(const char *message, struct error *err)
                         PROBLEM(.code = REASON_CERTIFICATE_REFUSED, .message = message,
                                 .hint =
                                     "Compare the clocks of that host and this one. If they agree, install "
-                                    "certificates from a bundle; see docs/security.md."));
+                                    "certificates from a bundle; see docs/reference/security.md."));
 }
 
 /* --- An agent */

@@ -3,7 +3,7 @@
  * Every controller holds the same record: it is the sum of the committed entries. record_apply() is pure and
  * total. An entry was decided on one version of the record and is passed over on any other, so an entry of a
  * deposed leader that commits late cannot act on a state its author never saw. Rules R1–R17:
- * docs/protocol.md. */
+ * docs/internals/protocol.md. */
 #ifndef CORE_RECORD_H
 #define CORE_RECORD_H
 

@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-/* Failover and switchover, row by row, in the order of the protocol's table (docs/protocol.md):
+/* Failover and switchover, row by row, in the order of the protocol's table (docs/internals/protocol.md):
  *
  *     BEGUN ─► REVOKED ─► CHOSEN ─► PROMOTING ─► PROMOTED ─► COMMITTED ─► CLOSED
  *       ▲                    │          │            │

@@ -4,7 +4,7 @@
  * flushed it. It is what synchronous_standby_names says, with numbers. A set F of frozen standbys *blocks* a
  * rule when fewer than
  * @acks of its standbys are left outside F: from then on its primary can acknowledge nothing, and every
- * commit it ever acknowledged is on a member of F (docs/protocol.md, "The arithmetic"). */
+ * commit it ever acknowledged is on a member of F (docs/internals/protocol.md, "The arithmetic"). */
 #ifndef CORE_RULE_H
 #define CORE_RULE_H
 

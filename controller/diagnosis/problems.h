@@ -1,5 +1,5 @@
 /* What is wrong with a cluster, in the style of PostgreSQL's messages: each problem names the node, gives the facts as
- * its detail and the next command as its hint. docs/problems.md lists the codes. */
+ * its detail and the next command as its hint. docs/reference/problems.md lists the codes. */
 #ifndef DIAGNOSIS_PROBLEMS_H
 #define DIAGNOSIS_PROBLEMS_H
 

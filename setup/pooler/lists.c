@@ -60,7 +60,7 @@ static bool plan_lists(struct setup *setup)
                   PROBLEM(.code = "pooler_unguarded",
                           .message = "The agent does not guard PgBouncer, so it cannot "
                                      "keep its users and databases, and the schema " LOOKUP_SCHEMA " stays.",
-                          .hint = "See docs/pgbouncer.md."));
+                          .hint = "See docs/reference/pgbouncer.md."));
         return false;
     }
     bool converts = pooler_is_of_old_release(setup);

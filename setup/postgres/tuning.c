@@ -201,7 +201,7 @@ static void warn_of_crowding(struct setup *setup, struct session *session)
     }
 }
 
-/* See docs/slots.md. */
+/* See docs/reference/slots.md. */
 static void tune_slot_sync(struct setup *setup, struct session *session)
 {
     if (is(session, "hot_standby_feedback", "off")) {

@@ -79,7 +79,7 @@ static const char *agent_configuration(const struct setup *setup)
     const char *any = strchr(setup->bundle.address, ':') == NULL ? "0.0.0.0" : "::";
     struct text text;
     text_begin(&text);
-    text_add(&text, "# This host's agent. All keys: " PGREGENT_DOCDIR "/docs/agent.md\n\n");
+    text_add(&text, "# This host's agent. All keys: " PGREGENT_DOCDIR "/docs/reference/agent.md\n\n");
     text_add(&text, "cluster: %s\nnode: %s\nlisten: %s\n", quote_yaml(setup->bundle.cluster),
              quote_yaml(setup->bundle.name), quote_yaml(host_and_port(any, AGENT_PORT)));
     text_add(&text, "tls: {ca: tls/ca.crt, cert: tls/agent.crt, key: tls/agent.key}\n");
@@ -221,7 +221,7 @@ static const char *controller_configuration(const struct setup *setup)
     const char *sslmode = setup->bundle.verifies ? "verify-full" : "require";
     struct text text;
     text_begin(&text);
-    text_add(&text, "# This host's controller. All keys: " PGREGENT_DOCDIR "/docs/configuration.md\n\n");
+    text_add(&text, "# This host's controller. All keys: " PGREGENT_DOCDIR "/docs/reference/configuration.md\n\n");
     text_add(&text, "name: %s\ndata_dir: " RAFT_DIR "\npeer: {listen: %s}\napi: {listen: %s}\n", name,
              listen_address(setup, PEER_PORT), listen_address(setup, API_PORT));
     text_add(&text,

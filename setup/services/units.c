@@ -97,7 +97,7 @@ static const char *server_drop_in(const struct setup *setup)
     const char *unit_text = "", *owner = setup->host.owner;
     (void)account_run(&root_account, ARGUMENTS("systemctl", "cat", setup->host.service), &unit_text, NULL);
     return text_printf(
-        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/agent.md.\n"
+        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/reference/agent.md.\n"
         "[Unit]\n"
         "# At a shutdown, these stay up until the clients have moved away.\n"
         "After=pgregentd.service pgregent-agent.service pgbouncer.service%s\n\n"
@@ -114,7 +114,7 @@ static const char *server_drop_in(const struct setup *setup)
 static const char *pooler_drop_in(const struct setup *setup)
 {
     return text_printf(
-        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/agent.md.\n"
+        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/reference/agent.md.\n"
         "[Unit]\n"
         "After=pgregent-agent.service\n"
         "StartLimitIntervalSec=20s\n"

@@ -1,4 +1,4 @@
-/* A takeover (docs/protocol.md, R16): a new group of controllers succeeds one that has lost its majority.
+/* A takeover (docs/internals/protocol.md, R16): a new group of controllers succeeds one that has lost its majority.
  * cli/setup/site_takeover.c has the command, and cli/setup/regroup.c what the other hosts do afterwards. */
 #ifndef SETUP_SUCCESSION_H
 #define SETUP_SUCCESSION_H

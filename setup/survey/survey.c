@@ -51,7 +51,7 @@ int survey_is_bare(struct error *err)
                ? ERR_OK
                : error_report(err, ERR_REFUSED,
                               PROBLEM(.code = "host_unsupported", .message = "this host does not run systemd",
-                                      .hint = "Set it up by hand, as in docs/manual.md."));
+                                      .hint = "Set it up by hand, as in docs/reference/manual.md."));
 }
 
 static int begin(struct setup *setup, int version, struct error *err)
@@ -74,7 +74,7 @@ static int begin(struct setup *setup, int version, struct error *err)
             PROBLEM(.code = "wrong_owner",
                     .message = text_printf("%s belongs to %s, but the agent's unit runs as postgres",
                                            setup->host.data_dir, setup->host.owner),
-                    .hint = "Set this host up by hand, as in docs/manual.md."));
+                    .hint = "Set this host up by hand, as in docs/reference/manual.md."));
     }
     return permission_survey(setup, err);
 }

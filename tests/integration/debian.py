@@ -49,7 +49,7 @@ class Server(postgres.Postgres):
         run(self.host, script, "nsenter", f"--mount={self.mounts}")
 
     def install(self, primary=None):
-        """As docs/manual.md says."""
+        """As docs/reference/manual.md says."""
         settings, access, roles = blocks("PostgreSQL")
         self.run(f"pg_createcluster {self.release} main")
         place = self.own / f"etc/postgresql/{self.release}/main"
@@ -74,7 +74,7 @@ class Server(postgres.Postgres):
 
 
 def manage(servers):
-    """Returns controllers that have them as a cluster, and stop, start and repair them where docs/manual.md has them."""
+    """Returns controllers that have them as a cluster, and stop, start and repair them where docs/reference/manual.md has them."""
     lab = servers[0].host.lab
     ssh = lab.directory / "ssh"
     ssh.write_text(SSH.format(ssh=lab.ssh, directory=lab.directory))

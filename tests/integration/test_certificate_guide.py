@@ -1,4 +1,4 @@
-"""Installs a bundle's certificates and replaces the group's CA on a real installation, as docs/security.md says."""
+"""Installs a bundle's certificates and replaces the group's CA on a real installation, as docs/reference/security.md says."""
 import pytest
 
 from lab.guides import blocks
@@ -13,7 +13,7 @@ def renew(site, machines):
         return script.replace("15-main", f"{site.version}-main")
 
     first = site.machines[0]
-    write, install, reload, verify = blocks("security.md", "Install certificates from a bundle")
+    write, install, reload, verify = blocks("reference/security.md", "Install certificates from a bundle")
     for machine in machines:
         first.run(here(write, machine))
         bundle = f"/root/{machine.name}.json"
@@ -51,7 +51,7 @@ def test_certificates_are_renewed_and_the_ca_is_replaced_while_a_client_writes(l
     assert served_certificates(db2) == stored_certificates(db2)
 
     db3.run("cp -a /etc/pgregent/tls /root/stolen")
-    [replace] = blocks("security.md", "Replace a stolen key")
+    [replace] = blocks("reference/security.md", "Replace a stolen key")
     db1.run(replace)
     renew(site, site.machines)
     site.wait_healthy(can_fail_over=True)

@@ -1,5 +1,5 @@
 """`pgregentd --check-config` and the command line's settings file, with certificates that openssl issues as
-docs/security.md says. Everything stays on loopback."""
+docs/reference/security.md says. Everything stays on loopback."""
 import os
 import re
 import shutil
@@ -12,7 +12,7 @@ from lab.waits import reject_crash, wait_for
 from test_documentation import PROGRAMS, ROOT
 
 CONTROLLER_REQUEST, OPERATOR_REQUEST, SIGN = re.findall(
-    r"^```sh\n([\s\S]*?)^```$", (ROOT / "docs/security.md").read_text(), re.MULTILINE)
+    r"^```sh\n([\s\S]*?)^```$", (ROOT / "docs/reference/security.md").read_text(), re.MULTILINE)
 NEW_KEY = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 CONFIG = """name: c1
 data_dir: record

@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build"))
 PROGRAMS = {"pgregent": BUILD / "cli/pgregent", "pgregentd": BUILD / "controller/pgregentd"}
 FOLDERS = ("base", "cluster", "yaml", "raftlog", "health", "hooks", "controller", "cli", "agent", "setup", "vip")
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").glob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 BLOCKS = re.compile(r"^ *```[\s\S]*?^ *```$|^(?: {4}.*\n)+", re.MULTILINE)
 COMMAND = re.compile(r"^(?:.* -- )?(pgregentd?) (\S+(?: \S+)*)")  # Two spaces: what follows explains it.
 LINK = re.compile(r"\]\(([^)#\s]*)(?:#([^)\s]+))?\)")
@@ -59,7 +59,7 @@ def anchors(page):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_links_lead_somewhere(page):
     for target, anchor in LINK.findall(page.read_text()):
         if "://" not in target:
@@ -68,7 +68,7 @@ def test_links_lead_somewhere(page):
             assert not anchor or anchor in anchors(other), f"{target}#{anchor}"
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_connection_strings_survive_a_silent_host(page):
     """Those of libpq that are to outlast a server: they have several hosts, or are the application's."""
     needed = {"connect_timeout", "keepalives_idle", "keepalives_interval", "keepalives_count"}
@@ -83,7 +83,7 @@ def test_connection_strings_survive_a_silent_host(page):
 
 def test_pages_that_the_code_mentions_exist():
     mentioned = {page for folder in FOLDERS for path in (ROOT / folder).rglob("*.[ch]")
-                 for page in re.findall(r"docs/[\w-]+\.md", path.read_text())}
+                 for page in re.findall(r"docs/[\w/-]+\.md", path.read_text())}
     assert [page for page in sorted(mentioned) if not (ROOT / page).exists()] == []
 
 
@@ -118,7 +118,7 @@ def test_every_warning_of_the_log_is_documented():
     pytest.param(r"\bpg\d\b(?!-)|--username replicator\b", {"manual.md"}, id="names of the set-up by hand")])
 def test_guides_are_for_present_hosts_from_init(words, allowed):
     references = {"problems.md", "commands.md"}
-    pages = {page.name for page in (ROOT / "docs").glob("*.md") if re.search(words, page.read_text())}
+    pages = {page.name for page in (ROOT / "docs").rglob("*.md") if re.search(words, page.read_text())}
     assert pages - references - allowed == set()
 
 
@@ -126,4 +126,4 @@ def test_every_port_of_an_installation_is_documented():
     files = ("setup/setup.h", "setup/invitation/token.h", "setup/postgres/locate.c", "setup/pooler/installed.c", "cluster/agent_protocol.h",
              "cluster/repository.h")
     ports = {port for name in files for port in re.findall(r"_PORT = (\d{4})\b", (ROOT / name).read_text())}
-    assert set(re.findall(r"^\| (\d+) \|", (ROOT / "docs/setup.md").read_text(), re.MULTILINE)) == ports
+    assert set(re.findall(r"^\| (\d+) \|", (ROOT / "docs/reference/setup.md").read_text(), re.MULTILINE)) == ports

@@ -1,6 +1,6 @@
 """What can happen to a cluster, and what the controllers make of it.
 
-Each test is named for the rule of docs/protocol.md that it shows, and ends before the judge of lab/cluster.py: nothing that
+Each test is named for the rule of docs/internals/protocol.md that it shows, and ends before the judge of lab/cluster.py: nothing that
 was acknowledged is lost, and never did two servers acknowledge.
 """
 import concurrent.futures

@@ -1,4 +1,4 @@
-"""A failover in plain SQL, as the controllers' role, in the order that docs/protocol.md demands.
+"""A failover in plain SQL, as the controllers' role, in the order that docs/internals/protocol.md demands.
 
 This is the reference for what pgregent does; nothing here uses it. The second half shows that the lab's judge sees the
 losses which the order prevents.

@@ -1,4 +1,4 @@
-"""Deploys a cluster as docs/manual.md says, with its own files and statements, and takes a whole host away.
+"""Deploys a cluster as docs/reference/manual.md says, with its own files and statements, and takes a whole host away.
 
 Only what a lab host does not have is replaced: its directory stands in for /etc and /var, and there is no systemd.
 """
@@ -15,7 +15,7 @@ from lab.frontends import SCRIPTS
 from lab.hosts import NotYet, wait_for
 from lab.writer import Writer, check
 
-MANUAL = (ROOT / "docs/manual.md").read_text()
+MANUAL = (ROOT / "docs/reference/manual.md").read_text()
 HOOKS = (ROOT / "hooks/README.md").read_text()
 CLIENTS = """
 CREATE ROLE app LOGIN PASSWORD 'SECRET';

@@ -70,8 +70,8 @@ def stories(controller):
 
 
 def test_balancer_that_asks_a_controller_finds_the_primary(group, servers):
-    """The example in docs/api.md."""
-    config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/api.md").read_text(), re.MULTILINE)[1]
+    """The example in docs/reference/api.md."""
+    config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/reference/api.md").read_text(), re.MULTILINE)[1]
     for number, server in enumerate(servers, 1):
         config = config.replace(f"db{number} 10.0.0.{10 + number}:", f"pg{number} {server.address}:")
     host = group["c1"].host

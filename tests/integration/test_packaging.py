@@ -124,7 +124,7 @@ def test_example_of_a_hook_refuses_what_is_over(tmp_path):
 
 
 def test_haproxy_accepts_the_file_of_the_manual(tmp_path):
-    """The other example, in docs/api.md, has a test that runs it."""
-    config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/manual.md").read_text(), re.MULTILINE)[1]
+    """The other example, in docs/reference/api.md, has a test that runs it."""
+    config = re.search(r"^```haproxy\n([\s\S]*?)^```$", (ROOT / "docs/reference/manual.md").read_text(), re.MULTILINE)[1]
     (tmp_path / "postgresql.cfg").write_text(config.replace("user pgregent", "user root"))
     assert run("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg", "-f", tmp_path) == (0, "Configuration file is valid\n")

@@ -1,6 +1,6 @@
 """Recoveries that are disturbed: by leaders that die or sleep, by candidates that die, by standbys that do not replay.
 
-Each test is named for the rule of docs/protocol.md that it shows, and ends before the judge of lab/cluster.py.
+Each test is named for the rule of docs/internals/protocol.md that it shows, and ends before the judge of lab/cluster.py.
 """
 import concurrent.futures
 import contextlib

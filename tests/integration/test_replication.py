@@ -1,4 +1,4 @@
-"""Standbys keep how they log in, where they replicate and how late they replay: docs/replication.md."""
+"""Standbys keep how they log in, where they replicate and how late they replay: docs/reference/replication.md."""
 import concurrent.futures
 import os
 import signal

@@ -32,7 +32,7 @@ CACHE = pathlib.Path(os.environ.get("PGREGENT_CACHE", "/var/cache/pgregent"))  #
 ROLES = ("pgregent", "replicator", "rewinder", "app", "writer")
 NOBODY = "ANY 1 (pgregent_none)"  # A list is never empty on a standby: the promoted server would not wait (R13).
 
-# PostgreSQL's defaults, except for what docs/manual.md asks for, the lab's addresses and logs, and sizes.
+# PostgreSQL's defaults, except for what docs/reference/manual.md asks for, the lab's addresses and logs, and sizes.
 SETTINGS = f"""
 listen_addresses = '*'
 unix_socket_directories = '..'

@@ -1,4 +1,4 @@
-/* The failover protocol (docs/protocol.md) for spin, which tries every order of events: `./dev verify model`.
+/* The failover protocol (docs/internals/protocol.md) for spin, which tries every order of events: `./dev verify model`.
  *
  * Three PostgreSQL nodes, of which one standby has to acknowledge each commit, and the leader of the controllers.
  * What the leader records is one step, as Raft makes it; what it does to a node may happen later, when it is

@@ -1,4 +1,4 @@
-/* The takeover (docs/protocol.md, R16) for spin, which tries every order of events: `./dev verify model`.
+/* The takeover (docs/internals/protocol.md, R16) for spin, which tries every order of events: `./dev verify model`.
  *
  * Nodes 1 and 2 are in our site, and nodes 0 and 3 in the other, where the old group has its majority. That group goes
  * on for ever, and reaches any node at any step. It may do all that failover.pml proves to be safe for the commits

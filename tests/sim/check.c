@@ -6,7 +6,7 @@
 #include "controller/core/internal.h"
 #include "tests/sim/world.h"
 
-/* The invariants of docs/protocol.md. Those about an act are checked when it happens, the others after every
+/* The invariants of docs/internals/protocol.md. Those about an act are checked when it happens, the others after every
  * move. */
 
 void check_failed(struct world *world, const char *format, ...)

@@ -138,7 +138,7 @@ bool files_have_diverged(const struct files *files, const struct files *from)
     return len > from->len || memcmp(files->wal, from->wal, len * sizeof files->wal[0]) != 0;
 }
 
-/* Outside the promise (docs/protocol.md): they have diverged from the primary, its history files do not show that, and they
+/* Outside the promise (docs/internals/protocol.md): they have diverged from the primary, its history files do not show that, and they
  * have no place in their stamp. Only the record tells them from good files. */
 static bool need_the_record(const struct world *world, const struct files *files)
 {
@@ -175,7 +175,7 @@ static bool is_being_copied(const struct world *world, unsigned at)
     return is_source;
 }
 
-/* An old copy of a primary is put back only where the controllers can find it out (docs/verification.md). */
+/* An old copy of a primary is put back only where the controllers can find it out (docs/internals/verification.md). */
 bool files_restore(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
@@ -188,7 +188,7 @@ bool files_restore(struct world *world, unsigned at)
     put_in_place(world, at, &server->backup, sizeof server->backup);
     server->disk.old_copy = !server->disk.standby_file;
     server->disk.put_back = true;
-    /* Outside the promise (docs/protocol.md), until it is the primary again. */
+    /* Outside the promise (docs/internals/protocol.md), until it is the primary again. */
     server->given_up = server->disk.old_copy && at != record_acting_primary(&world->truth);
     if (world->lists[server->disk.file.list].acks == 0) { /* As if they had emptied it. */
         server->disk.file.list = LIST_BY_HAND;

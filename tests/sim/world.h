@@ -3,7 +3,7 @@
  *
  * The cores are the object code that ships, and in some worlds so is Raft.
  * All else is a model that knows the measured traps of PostgreSQL
- * (docs/verification.md): synchronous_standby_names in three copies, acknowledgements under way, a freeze
+ * (docs/internals/verification.md): synchronous_standby_names in three copies, acknowledgements under way, a freeze
  * that a paused replay ignores, a diverged standby that acknowledges what it does not hold, promotions to one
  * timeline number, leaders that act late. Whatever happens is one of the moves in moves.c; between two
  * moves nothing changes. There is no randomness in here: the same choices give the same world. */

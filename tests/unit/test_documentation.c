@@ -57,7 +57,7 @@ static void close_page(struct page *page)
     assert_int_equal(n, page->n_rows);
 }
 
-/* --- docs/configuration.md: | `raft.heartbeat` | 50ms | a duration from 10ms to 10s | … */
+/* --- docs/reference/configuration.md: | `raft.heartbeat` | 50ms | a duration from 10ms to 10s | … */
 
 static void describe_type(const struct value_type *type, char *ret_text)
 {
@@ -103,7 +103,7 @@ static void test_every_configuration_key_is_documented_as_it_is(void **state)
 {
     (void)state;
     struct page page;
-    open_page("configuration.md", &page);
+    open_page("reference/configuration.md", &page);
     expect_keys(&page, config_keys, "");
     expect_keys(&page, spec_keys, "");
     close_page(&page);
@@ -138,7 +138,7 @@ static void test_limits_are_documented_as_they_are(void **state)
         {"YAML tokens in a file (a key with its value has four)", DOCUMENT_TOKENS_MAX},
     };
     struct page page;
-    open_page("configuration.md", &page);
+    open_page("reference/configuration.md", &page);
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         char row[ROW_SIZE];
         (void)snprintf(row, sizeof row, "\n| %s | %zu |", limits[i].what, limits[i].limit);
@@ -148,7 +148,7 @@ static void test_limits_are_documented_as_they_are(void **state)
     assert_int_equal(page.n_missing, 0);
 }
 
-/* --- docs/api.md: | `POST /v1/clusters/{cluster}/pause` | operator | reason, for | … */
+/* --- docs/reference/api.md: | `POST /v1/clusters/{cluster}/pause` | operator | reason, for | … */
 
 static void test_every_route_is_documented_with_its_role_and_arguments(void **state)
 {
@@ -156,7 +156,7 @@ static void test_every_route_is_documented_with_its_role_and_arguments(void **st
     static const char *const roles[] = {
         [ACCESS_ANYONE] = "none", [ACCESS_VIEWER] = "any", [ACCESS_OPERATOR] = "operator"};
     struct page page;
-    open_page("api.md", &page);
+    open_page("reference/api.md", &page);
     for (const struct route *route = routes; route->method != NULL; route++) {
         char row[ROW_SIZE];
         (void)snprintf(row, sizeof row, "\n| `%s %s` | %s | %s | ", route->method, route->path,
@@ -166,7 +166,7 @@ static void test_every_route_is_documented_with_its_role_and_arguments(void **st
     close_page(&page);
 }
 
-/* --- docs/api.md: an example of each answer, under the route it belongs to */
+/* --- docs/reference/api.md: an example of each answer, under the route it belongs to */
 
 /* A failover that is over, so that no member is null. */
 static void fill_history(struct record *record)
@@ -237,7 +237,7 @@ static void test_answers_are_documented_by_examples(void **state)
                     {"GET /v1/clusters/{cluster}/events", "/v1/clusters/main/events"},
                     {"GET /v1/controllers", "/v1/controllers"}};
     struct page page;
-    open_page("api.md", &page);
+    open_page("reference/api.md", &page);
     /* Some members are named after the nodes, which are pg1 to pg3 in this world. */
     for (char *name = strstr(page.text, "\"db"); name != NULL; name = strstr(name, "\"db")) {
         (void)memcpy(name, "\"pg", strlen("\"pg"));
@@ -258,7 +258,7 @@ static void test_answers_are_documented_by_examples(void **state)
         json_t *example =
             block == NULL ? NULL : json_loads(block + strlen("```json\n"), JSON_DISABLE_EOF_CHECK, NULL);
         if (example == NULL || !is_alike(example, answer, examples[i].heading)) {
-            print_error("docs/api.md needs an example that is like the answer under%s", heading);
+            print_error("docs/reference/api.md needs an example that is like the answer under%s", heading);
             page.n_missing++;
         }
         json_decref(example);

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/problems.md lists exactly the reason codes of the source."""
+"""docs/reference/problems.md lists exactly the reason codes of the source."""
 import collections
 import re
 import sys
@@ -24,7 +24,7 @@ class ReasonCodes(unittest.TestCase):
     maxDiff = None
 
     def test_the_reference_has_one_row_for_each_code(self):
-        rows = re.findall(r"^\| `(\w+)` \|.*\| .+ \|$", (ROOT / "docs/problems.md").read_text(), re.MULTILINE)
+        rows = re.findall(r"^\| `(\w+)` \|.*\| .+ \|$", (ROOT / "docs/reference/problems.md").read_text(), re.MULTILINE)
         codes = {code for text in read_sources().values() for code in find_codes(text)}
         self.assertIn("no_leader", codes)
         self.assertEqual({"without a row": sorted(codes - set(rows)),

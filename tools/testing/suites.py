@@ -1,4 +1,4 @@
-"""The suites, and which of them run where. docs/verification.md has the same in words."""
+"""The suites, and which of them run where. docs/internals/verification.md has the same in words."""
 import dataclasses
 import sys
 from typing import Callable

@@ -1,5 +1,5 @@
 /* Prerequisite checks: can pgregent manage this cluster, and would each candidate work as its primary?
- * See docs/checks.md. */
+ * See docs/reference/checks.md. */
 #ifndef CHECK_CHECK_H
 #define CHECK_CHECK_H
 

@@ -178,7 +178,7 @@ static void judge_archive_gap(struct action *action)
                                     NO_NODE,
                                     "archive_mode is on and the nodes have no agents, so a failover can leave"
                                     " a gap in the WAL archive"),
-                        "Set up pgregent-agent, or use archive_mode = always. See docs/archiving.md.");
+                        "Set up pgregent-agent, or use archive_mode = always. See docs/reference/archiving.md.");
     }
 }
 

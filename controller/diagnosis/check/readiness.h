@@ -1,5 +1,5 @@
 /* The answer to "can fail over now?": the core's view of the nodes, the latest prerequisite checks and the
- * controller quorum, combined. It is only reported; no failover waits for it. See docs/checks.md. */
+ * controller quorum, combined. It is only reported; no failover waits for it. See docs/reference/checks.md. */
 #ifndef CHECK_READINESS_H
 #define CHECK_READINESS_H
 

@@ -1,4 +1,4 @@
-/* Would the consumers of replication slots get through a failover? See docs/slots.md. */
+/* Would the consumers of replication slots get through a failover? See docs/reference/slots.md. */
 #include <stdio.h>
 #include <string.h>
 
@@ -51,7 +51,7 @@ static void judge_logical_slots(struct action *action)
             finding_add(action, FINDING(FINDING_WARNING, 0, .code = "logical_slot_not_carried"), primary,
                         "before PostgreSQL 17, a failover or switchover leaves logical slots behind: %s",
                         names),
-            "Upgrade to PostgreSQL 17, or follow the procedure in docs/slots.md.");
+            "Upgrade to PostgreSQL 17, or follow the procedure in docs/reference/slots.md.");
     } else {
         finding_set_fix(
             finding_add(action, FINDING(FINDING_WARNING, 0, .code = "logical_slot_not_carried"), primary,
@@ -59,7 +59,7 @@ static void judge_logical_slots(struct action *action)
                         " behind: %s",
                         names),
             "On a subscriber, disable the subscription and run ALTER SUBSCRIPTION ... SET (failover = true)."
-            " For other consumers, see docs/slots.md.");
+            " For other consumers, see docs/reference/slots.md.");
     }
 }
 

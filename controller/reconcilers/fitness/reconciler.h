@@ -1,5 +1,5 @@
 /* Finds out which standbys could be frozen quickly and which would work as a primary, and tells the core.
- * See docs/checks.md. */
+ * See docs/reference/checks.md. */
 #ifndef FITNESS_RECONCILER_H
 #define FITNESS_RECONCILER_H
 

@@ -209,7 +209,7 @@ int passwords_rotate(void *self, const struct core *core, int64_t *ret_generatio
     }
     if (!rotation->is_active) {
         return refuse("The cluster was not set up by \"pgregent init\", or has no agents.",
-                      "Change them by hand; see docs/manual.md.", err);
+                      "Change them by hand; see docs/reference/manual.md.", err);
     }
     if (conflicts_find(rotation->host, core, INTENT_ROTATE_PASSWORDS, &conflict)) {
         return error_report(err, ERR_REFUSED, problem_borrow(&conflict));

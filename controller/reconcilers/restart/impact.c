@@ -156,8 +156,8 @@ void impact_of_slots(json_t *problems, const char *primary, const struct slot_vi
             (struct impact){"slot", primary,
                             TEXT("%s has no usable copy, so the consumer%s could not continue there.", target,
                                  slot->is_active ? ", which is connected," : ""),
-                            is_physical ? "See docs/slots.md for the slots that pgregent copies."
-                                        : "See docs/slots.md for how to move a logical slot.",
+                            is_physical ? "See docs/reference/slots.md for the slots that pgregent copies."
+                                        : "See docs/reference/slots.md for how to move a logical slot.",
                             false, .code = REASON_SLOT_LEFT_BEHIND, .subject = slot->name},
             "%s replication slot \"%s\" would be left behind on %s", is_physical ? "physical" : "logical",
             slot->name, primary);

@@ -12,7 +12,7 @@ struct order {
     char confirmed[TEXT_SIZE]; /* The plan that the operator has seen; empty: any. */
 };
 
-/* Calls @done once: with a JSON object (docs/api.md), or with the reason for a refusal. */
+/* Calls @done once: with a JSON object (docs/reference/api.md), or with the reason for a refusal. */
 void order_take(struct order *order, const struct core *core, const struct request *request,
                 reconciler_reply_cb done, void *ctx);
 

@@ -75,9 +75,9 @@ static struct obstacle find_obstacle(const struct slots_world *world, const stru
     if (original->kind == SLOT_LOGICAL) {
         return world->views[world->record->primary]->version >= 170000
                    ? (struct obstacle){"gets no copy of a logical slot without the failover option",
-                                       "Enable the option; see docs/slots.md."}
+                                       "Enable the option; see docs/reference/slots.md."}
                    : (struct obstacle){"gets no copy of a logical slot before PostgreSQL 17",
-                                       "Move the slot by hand; see docs/slots.md."};
+                                       "Move the slot by hand; see docs/reference/slots.md."};
     }
     if (view == NULL) {
         return (struct obstacle){"has not reported its slots", "Wait until it streams."};

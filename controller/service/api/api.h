@@ -1,4 +1,4 @@
-/* The HTTPS interface of a controller: what `pgregent`, balancers and Prometheus talk to (docs/api.md).
+/* The HTTPS interface of a controller: what `pgregent`, balancers and Prometheus talk to (docs/reference/api.md).
  *
  * Reading is answered by every controller from its own copy of the record. What changes something, and what
  * only the leader sees whole, is passed on to the leader with the caller's name and role, and the answer

@@ -1263,7 +1263,7 @@ components:
     Reason:
       type: object
       nullable: true
-      description: The parts of the `reason` beside it, or of a failure. docs/problems.md lists the codes.
+      description: The parts of the `reason` beside it, or of a failure. docs/reference/problems.md lists the codes.
       required: [reason_code, subject, message, detail, hint]
       properties:
         reason_code: {$ref: "#/components/schemas/Text"}

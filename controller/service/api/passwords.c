@@ -11,7 +11,7 @@ void change_passwords(struct exchange *exchange)
         answer_problem(exchange, ERR_REFUSED, NULL,
                        PROBLEM(.code = "rotation_blocked", .message = "cannot rotate the passwords",
                                .detail = "The controllers manage several clusters with one passfile.",
-                               .hint = "Change them by hand; see docs/manual.md."));
+                               .hint = "Change them by hand; see docs/reference/manual.md."));
     } else if (source->rotate_passwords(source->data, core, &generation, &err) != ERR_OK) {
         answer_problem(exchange, err.code, NULL, error_problem(&err));
     } else {

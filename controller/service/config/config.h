@@ -1,4 +1,4 @@
-/* A controller's own configuration, /etc/pgregent/pgregent.yaml. What each key means: docs/configuration.md.
+/* A controller's own configuration, /etc/pgregent/pgregent.yaml. What each key means: docs/reference/configuration.md.
  */
 #ifndef CONFIG_CONFIG_H
 #define CONFIG_CONFIG_H
@@ -48,7 +48,7 @@ struct config {
     enum log_format log_format;
 };
 
-/* docs/configuration.md has a line for each key. */
+/* docs/reference/configuration.md has a line for each key. */
 extern const struct key config_keys[];
 
 /* For the start, --check-config and SIGHUP alike. ERR_INVALID with file, line, key and what was expected;

@@ -1,5 +1,5 @@
 /* The cluster specification as a file: `pgregent apply -f main.yaml`. What each key means:
- * docs/configuration.md. */
+ * docs/reference/configuration.md. */
 #ifndef CONFIG_SPECIFICATION_H
 #define CONFIG_SPECIFICATION_H
 
@@ -9,7 +9,7 @@
 #include "cluster/spec.h"
 #include "yaml/keys.h"
 
-/* docs/configuration.md has a line for each key. */
+/* docs/reference/configuration.md has a line for each key. */
 extern const struct key spec_keys[];
 
 /* @name is what errors call the file. ERR_INVALID with line, key and what was expected. */

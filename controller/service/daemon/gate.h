@@ -15,7 +15,7 @@ struct gate_options {
 };
 
 /* Like requests_ask(). Refuses an unfit candidate; if the request names none, prefers a fit one that is
- * not being backed up. A dry run that passes is answered with a JSON object (docs/api.md). */
+ * not being backed up. A dry run that passes is answered with a JSON object (docs/reference/api.md). */
 void gate_switchover(const struct gate_options *options, const struct request *request,
                      requests_reply_cb done, void *ctx);
 

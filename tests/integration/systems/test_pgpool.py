@@ -12,7 +12,7 @@ from lab.hosts import wait_for
 
 PORT = 9999
 
-# As in docs/integrations.md, plus this lab's paths and login.
+# As in docs/reference/integrations.md, plus this lab's paths and login.
 CONFIG = """
 backend_clustering_mode = 'streaming_replication'
 load_balance_mode = on

@@ -66,7 +66,7 @@ static void expect_documented(const char *page, const struct key *keys, const ch
         if (key->shape == KEY_MAP) {
             expect_documented(page, key->keys, TEXT("%s.", key->name));
         } else if (strstr(page, row) == NULL) {
-            fail_msg("docs/agent.md lacks %s", row);
+            fail_msg("docs/reference/agent.md lacks %s", row);
         }
     }
 }
@@ -76,7 +76,7 @@ static void test_every_key_is_documented_with_its_default(void **state)
     (void)state;
     char *page;
     size_t length;
-    assert_int_equal(file_read(SOURCE_DIRECTORY "/docs/agent.md", &page, &length, NULL), ERR_OK);
+    assert_int_equal(file_read(SOURCE_DIRECTORY "/docs/reference/agent.md", &page, &length, NULL), ERR_OK);
     expect_documented(page, agent_config_keys, "");
     free(page);
 }
