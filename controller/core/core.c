@@ -115,6 +115,34 @@ static void note_closed_port(const struct core *core, struct opinion *opinion,
     }
 }
 
+/* The controllers confirm a fault, and its cure, at different moments. Their answers must not undo each other meanwhile. */
+static bool is_said_to_lack_data(const struct core *core, uint32_t node)
+{
+    for (unsigned c = 0; c < core->n_controllers; c++) {
+        const struct opinion *opinion = view_opinion(core, c, node);
+        if (opinion != NULL && opinion->lacks_data) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void take_answer(const struct core *core, uint32_t node, const struct observation *observation,
+                        struct observation *ret_kept)
+{
+    char missing[TEXT_SIZE];
+    const bool still_lacks = ret_kept->missing_data[0] != '\0' && observation->missing_data[0] == '\0' &&
+                             is_said_to_lack_data(core, node);
+    (void)memccpy(missing, ret_kept->missing_data, '\0', sizeof missing);
+    (void)memcpy(ret_kept, observation,
+                 offsetof(struct observation, senders) +
+                     observation->n_senders * sizeof observation->senders[0]);
+    (void)memccpy(ret_kept->sync_names, observation->sync_names, '\0', LIST_SIZE);
+    if (still_lacks) {
+        (void)memccpy(ret_kept->missing_data, missing, '\0', sizeof missing);
+    }
+}
+
 static void note_observation(struct core *core, const struct event *event)
 {
     const struct observation *observation = event->observation;
@@ -142,6 +170,7 @@ static void note_observation(struct core *core, const struct event *event)
     }
     opinion->has_answered = observation->answered;
     opinion->is_delayed = observation->apply_delay_ms != 0;
+    opinion->lacks_data = observation->missing_data[0] != '\0';
     if (observation->verdict == VERDICT_HUNG || core->hung_since_ms[node] != 0) {
         note_hang(core, node);
     }
@@ -162,10 +191,7 @@ static void note_observation(struct core *core, const struct event *event)
         (seen->at_ms == 0 || core->now_ms + seen->late_ms >= view_answered_ms(seen) + age_ms)) {
         seen->at_ms = core->now_ms;
         seen->late_ms = event->late_ms;
-        (void)memcpy(&seen->observation, observation,
-                     offsetof(struct observation, senders) +
-                         observation->n_senders * sizeof observation->senders[0]);
-        (void)memccpy(seen->observation.sync_names, observation->sync_names, '\0', LIST_SIZE);
+        take_answer(core, node, observation, &seen->observation);
         if (view_answered_ms(seen) >= seen->held_ms + 2 * ANSWERS_APART_MS) {
             seen->held_ms = view_answered_ms(seen);
             seen->held_since_ms = view_asked_ms(seen);

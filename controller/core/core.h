@@ -284,6 +284,7 @@ struct opinion {
     bool is_failing;
     bool has_answered;    /* To that controller, at any time since it started. */
     bool is_delayed;      /* recovery_min_apply_delay is set. */
+    bool lacks_data;
     char reason_code[sizeof((struct observation *)0)->reason_code];
     char message[TEXT_SIZE];
 };

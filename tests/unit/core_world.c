@@ -278,7 +278,8 @@ static void observe(struct world *w)
             (void)snprintf(o.sync_names, sizeof o.sync_names, "%s", s->list);
             (void)snprintf(o.receiver_name, sizeof o.receiver_name, "%s", s->name);
             (void)snprintf(o.stamp, sizeof o.stamp, "%s", s->stamp);
-            (void)snprintf(o.missing_data, sizeof o.missing_data, "%s", s->missing_data);
+            (void)snprintf(o.missing_data, sizeof o.missing_data, "%s",
+                           (s->unaware >> controller & 1) != 0 ? "" : s->missing_data);
             for (unsigned n = 0; n < w->n_servers; n++) {
                 if (w->servers[n].alive && w->servers[n].in_recovery && w->servers[n].follows == i) {
                     struct sender *sender = &o.senders[o.n_senders++];

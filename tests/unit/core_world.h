@@ -38,6 +38,7 @@ struct server {
     uint32_t synced_slots;
     bool settings_damaged;
     char missing_data[32];
+    unsigned unaware;           /* A bit for each controller that has not found @missing_data. */
     bool is_catching_up;        /* Connected, and not streaming yet. */
     uint64_t silent_ms;         /* Since it heard from its upstream. */
     unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */

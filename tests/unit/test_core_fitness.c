@@ -52,6 +52,23 @@ static void test_impaired_standby_leaves_the_set_and_returns(void **state)
     expect_listed(w, BOTH);
 }
 
+static void test_data_is_missing_while_any_controller_says_so(void **state)
+{
+    (void)state;
+    for (unsigned finder = 1; finder <= 3; finder++) {
+        struct world *w = new_world();
+        w->servers[PG3].unaware = ~(1U << finder);
+        lose_data(w, PG3);
+        const uint64_t rule_number = w->core.record.rule_number;
+        pass(w, 2000);
+        expect_listed(w, NODE_BIT(PG2));
+        assert_int_equal(w->core.record.rule_number, rule_number);
+        w->servers[PG3].missing_data[0] = '\0';
+        pass(w, 2000);
+        expect_listed(w, BOTH);
+    }
+}
+
 static void test_durability_is_kept_when_too_few_are_sound(void **state)
 {
     (void)state;
@@ -212,6 +229,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_impaired_standby_leaves_the_set_and_returns),
+        cmocka_unit_test(test_data_is_missing_while_any_controller_says_so),
         cmocka_unit_test(test_durability_is_kept_when_too_few_are_sound),
         cmocka_unit_test(test_impaired_standby_stands_in_at_once_for_one_that_fails),
         cmocka_unit_test(test_failover_waits_for_no_standby_that_cannot_follow_in_time),
