@@ -390,7 +390,7 @@ static void on_deadline(uv_timer_t *timer)
     if (uv_now(timer->loop) < stream->until_ms) {
         pass_over(stream);
     } else {
-        give_up(stream, ERR_TIMEOUT, "connecting", "the peer was too slow");
+        give_up(stream, ERR_TIMEOUT, "connecting", "no answer in time");
     }
 }
 

@@ -421,12 +421,17 @@ int run_explain(struct cli *cli)
             (long long)number_of(cluster, "term"));
         struct table *table = table_new("CONTROLLER NODE HEALTH SEEN MESSAGE");
         JSON_EACH (item, json_object_get(answer, "evidence")) {
+            const json_t *controller =
+                find_by(json_object_get(cluster, "controllers"), "name", text_of(item, "controller"));
+            if (controller != NULL && !controller_is_up(controller)) {
+                continue; /* Its last report is of the past. */
+            }
             table_add_members(table, item, "controller node health");
             table_color(table, strcmp(text_of(item, "health"), "up") == 0 ? COLOR_GREEN : COLOR_RED);
             table_add(table, "%lldms ago", (long long)number_of(item, "age_ms"));
             table_add(table, "%s", text_of(item, "message"));
         }
-        table_print(table, "\nWhat each controller observes:\n");
+        table_print(table, "\nWhat each running controller observes:\n");
         json_decref(cluster);
     }
     json_decref(answer);

@@ -342,7 +342,11 @@ static bool rejoin(struct core *core, struct commands *out)
             command->hook = node->duty == DUTY_RECLONE ? HOOK_RECLONE : HOOK_REJOIN;
             command->deadline_ms = REJOIN_DEADLINE_MS + core->hook_time_ms[command->hook];
         }
-        if (last->failures > 0) { /* Also while it is being tried again. */
+        if (core_host_is_silent(core, i)) { /* The attempts go on, and show when the host is back. */
+            (void)wait_because(
+                core, .code = REASON_REPAIR_NEEDED, .subject = view_name(core, i),
+                .message = PHRASE("%s can be repaired only when its host answers again", view_name(core, i)));
+        } else if (last->failures > 0) { /* Also while it is being tried again. */
             (void)reason_wait_for(
                 core, last,
                 PROBLEM(.code = "repair_failed", .subject = view_name(core, i),

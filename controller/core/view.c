@@ -169,7 +169,10 @@ void view_testify(const struct core *core, struct recovery *ret_recovery)
     ret_recovery->n_witnesses = 0;
     for (unsigned c = 0; c < core->n_controllers; c++) {
         const struct opinion *opinion = view_opinion(core, c, core->record.primary);
-        if (opinion != NULL) {
+        /* The controller on a primary's lost host has last seen it up. */
+        if (opinion != NULL &&
+            !(opinion->verdict == VERDICT_UP && view_verdict(core, core->record.primary) == VERDICT_DOWN &&
+              core->now_ms - opinion->at_ms > core->record.settings.probe_timeout_ms)) {
             struct witness *witness = &ret_recovery->witnesses[ret_recovery->n_witnesses++];
             witness->controller = core->controllers[c];
             witness->verdict = opinion->verdict;

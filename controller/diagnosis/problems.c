@@ -63,6 +63,15 @@ static void report_readiness(struct report *report)
     }
 }
 
+static unsigned count_nodes(const struct record *record)
+{
+    unsigned n = 0;
+    for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
+        n += record->nodes[slot].spec.name[0] != '\0';
+    }
+    return n;
+}
+
 static void report_cluster(struct report *report)
 {
     const struct record *record = report->record;
@@ -83,10 +92,17 @@ static void report_cluster(struct report *report)
     report_hooks(report);
     report_waiting(report);
     if (record->settings.forced[0] != '\0') {
-        problem_list_add(report->problems, REPORT_WARNING, NULL,
-                         PROBLEM(.code = "specification_forced",
-                                 .message = PHRASE("applied with --force: %s", record->settings.forced),
-                                 .hint = "Correct the specification and run \"pgregent apply\" again."));
+        const bool is_alone = count_nodes(record) == 1; /* `init` forces that specification itself. */
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "specification_forced",
+                    .message = is_alone
+                                   ? PHRASE("%s has only one node, so it cannot fail over", report->cluster)
+                                   : PHRASE("applied with --force: %s", record->settings.forced),
+                    .hint =
+                        is_alone
+                            ? "Run \"pgregent join\" on another host, or add a standby to the specification."
+                            : "Correct the specification and run \"pgregent apply\" again."));
         list_as_warning(report);
     }
     report_readiness(report);

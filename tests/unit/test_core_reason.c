@@ -154,7 +154,7 @@ static void test_no_repair_runs_on_a_silent_host(void **state)
     ask(w, REQUEST_RECLONE, "pg3", false);
     pass(w, 5000);
     assert_true(core_host_is_silent(&w->core, PG3));
-    expect_reason(w, "pg3 has to be re-cloned");
+    expect_reason(w, "pg3 can be repaired only when its host answers again");
     w->servers[PG3].is_off = false;
     pass(w, 100);
     expect_reason(w, "pg3 is being re-cloned");

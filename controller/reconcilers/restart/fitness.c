@@ -47,7 +47,7 @@ bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem
 {
     const struct node *it = &core->record.nodes[node];
     const struct node_status status = status_of(core, node);
-    if (it->duty != DUTY_NONE) {
+    if (it->duty != DUTY_NONE && !core_host_is_silent(core, node)) {
         return object(ret_why, PROBLEM(.code = REASON_REPAIR_RUNNING, .subject = it->spec.name,
                                        .message = PHRASE("%s has to be %s", it->spec.name,
                                                          it->duty == DUTY_RECLONE ? "re-cloned" : "rewound"),
