@@ -195,6 +195,15 @@ static void on_call(struct agent_call *call)
     cb(run);
 }
 
+static uint64_t limit_check_ms(const struct hook_context *context, unsigned index)
+{
+    const uint64_t limit_ms =
+        context->deadline_ms < CHECK_TIMEOUT_MS ? context->deadline_ms : CHECK_TIMEOUT_MS;
+    return context->patience_ms != NULL && context->patience_ms[index] < limit_ms
+               ? context->patience_ms[index]
+               : limit_ms;
+}
+
 struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const struct hook_context *context,
                                     hook_run_cb cb)
 {
@@ -220,8 +229,7 @@ struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const
             .stamp = is_check ? NULL : context->stamp,
             .system_identifier = context->system_identifier,
             .arguments = compose_arguments(context, node),
-            .timeout_ms =
-                is_check && context->deadline_ms > CHECK_TIMEOUT_MS ? CHECK_TIMEOUT_MS : context->deadline_ms,
+            .timeout_ms = is_check ? limit_check_ms(context, i) : context->deadline_ms,
         };
         hook->calls[i].data = hook;
         (void)memcpy(hook->nodes[i], node->name, NAME_SIZE);

@@ -43,6 +43,7 @@ struct hook_context {
     /* `check`: the nodes to verify. Events about one node: all nodes, to tell it from the others. */
     const struct node_spec *const *nodes;
     unsigned n_nodes;
+    const uint64_t *patience_ms; /* `check`, for agents: a further limit for each of @nodes. NULL: none. */
     uint64_t system_identifier;
     bool is_periodic; /* `check`: no operator asked for it. */
     bool may_reroute; /* A periodic `check` may correct a frontend that leads elsewhere than to @primary. */

@@ -48,6 +48,7 @@ struct action {
     uint64_t ticket;   /* Not 0: it runs for the leader, and may act only in the session with this ticket. */
     bool may_reroute;  /* A periodic check: its hooks may correct a frontend. */
     nodeset replicas;  /* Readable then. */
+    nodeset silent;    /* Their hosts gave no answer then, so a check hardly waits for them. */
     char *description; /* Owned; what hooks read. */
     /* Reports the end, and leaves. The action is freed after it. */
     void (*conclude)(struct action *action, int code);

@@ -285,13 +285,16 @@ const char *hooks_output(const struct action *action, const char *name)
 }
 
 /* For PGREGENT_NODES. A switchover stops only the primary, so the other hosts cannot bar it. */
-static unsigned list_nodes(const struct hook_job *job, const struct node_spec **ret_nodes)
+static unsigned list_nodes(const struct hook_job *job, const struct node_spec **ret_nodes,
+                           uint64_t *ret_patience_ms)
 {
     const struct record *record = &job->action->record;
     unsigned n = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (record->nodes[i].spec.name[0] != '\0' &&
             (i == record->primary || !is_switchover_check(job->action, job->event))) {
+            ret_patience_ms[n] =
+                (job->action->silent & NODE_BIT(i)) != 0 ? SILENT_HOST_PATIENCE_MS : UINT64_MAX;
             ret_nodes[n++] = &record->nodes[i].spec;
         }
     }
@@ -380,7 +383,8 @@ static int start_run(struct hook_job *job, const struct repair *repair)
     struct timeline timelines[FIRST_RULES_MAX];
     uint32_t lossless[TIMELINES_MAX];
     const struct node_spec *nodes[NODES_MAX];
-    unsigned n_nodes = list_nodes(job, nodes);
+    uint64_t patience_ms[NODES_MAX];
+    unsigned n_nodes = list_nodes(job, nodes, patience_ms);
     const char *checkpoint = repair->is_spread ? "spread" : "fast";
     const struct hook_context context = {
         .event = job->event,
@@ -414,6 +418,7 @@ static int start_run(struct hook_job *job, const struct repair *repair)
         .n_lossless_timelines = record_list_lossless(record, lossless),
         .nodes = nodes,
         .n_nodes = n_nodes,
+        .patience_ms = patience_ms,
         .system_identifier = record->system_identifier,
         .is_periodic = is_periodic_check(action),
         .may_reroute = action->may_reroute,

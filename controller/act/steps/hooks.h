@@ -5,6 +5,9 @@
 #include "controller/act/action/action.h"
 #include "hooks/agent_call.h"
 
+/* A check gives a silent host only this long, which is enough for one that has just returned. */
+enum { SILENT_HOST_PATIENCE_MS = 500 };
+
 /* COMMAND_HOOKS */
 void run_hooks(struct action *action, int step);
 

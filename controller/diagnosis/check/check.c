@@ -142,7 +142,9 @@ static void conclude_inspection(struct action *action, int code)
 
 static void inspect(struct action *owner, uint32_t node)
 {
-    const struct command command = {.node = node, .deadline_ms = NODE_TIMEOUT_MS};
+    const bool is_silent = (owner->silent & NODE_BIT(node)) != 0;
+    const struct command command = {.node = node,
+                                    .deadline_ms = is_silent ? SILENT_HOST_PATIENCE_MS : NODE_TIMEOUT_MS};
     struct action *action = action_new(owner->executor, &owner->record, &command, run_inspection);
     action->inspection = owner->inspection;
     action->conclude = conclude_inspection;
@@ -294,17 +296,27 @@ static struct action *new_check(struct executor *executor, const struct settings
 void executor_check(struct executor *executor, const struct spec *spec, bool is_leading, executor_check_cb cb,
                     void *data)
 {
-    executor_check_in_epoch(executor, spec, 0, is_leading, cb, data);
+    executor_check_managed(executor, spec, NULL, is_leading, cb, data);
 }
 
-void executor_check_in_epoch(struct executor *executor, const struct spec *spec, uint32_t epoch,
-                             bool is_leading, executor_check_cb cb, void *data)
+/* The specification may give the node another address. */
+static bool is_known_as_silent(const struct core *core, const struct node_spec *node)
+{
+    const uint32_t slot = core != NULL ? record_find(&core->record, node->name) : NO_NODE;
+    return slot != NO_NODE && strcmp(core->record.nodes[slot].spec.host, node->host) == 0 &&
+           core->record.nodes[slot].spec.port == node->port && core_host_is_silent(core, slot);
+}
+
+void executor_check_managed(struct executor *executor, const struct spec *spec, const struct core *core,
+                            bool is_leading, executor_check_cb cb, void *data)
 {
     struct action *action = new_check(executor, &spec->settings, run_preflight, CHECK_DEADLINE_MS, cb, data);
     for (unsigned i = 0; i < spec->n_nodes; i++) {
         action->record.nodes[i].spec = spec->nodes[i];
+        action->silent |= is_known_as_silent(core, &spec->nodes[i]) ? NODE_BIT(i) : 0;
     }
-    action->command.epoch = epoch;
+    /* Not the stamp's: a server that was restored from a backup has an old one. */
+    action->command.epoch = core != NULL && core->record.adopted ? core->record.epoch : 0;
     action->is_leading = is_leading;
     executor_enter(action);
 }

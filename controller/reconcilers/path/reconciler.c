@@ -14,6 +14,7 @@
 #include "base/pg_session.h"
 #include "cluster/probe_role.h"
 #include "controller/act/action/engine.h"
+#include "controller/core/status.h"
 #include "controller/reconcilers/path/attempt.h"
 #include "controller/reconcilers/path/status.h"
 
@@ -51,6 +52,7 @@ struct door {
 struct waiter {
     struct waiter *next;
     uint64_t since_ms;
+    uint32_t excused; /* A bit for each door that is closed because its host is off. */
     void (*done)(void *ctx);
     void *ctx;
 };
@@ -252,11 +254,12 @@ static void start_attempts(struct watch *watch, const struct record *record)
 
 /* --- `pgregent check` */
 
-static bool is_fresh(const struct watch *watch, uint64_t since_ms)
+static bool is_fresh(const struct watch *watch, const struct waiter *waiter)
 {
     bool is = true;
     for (const struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
-        is &= door->taken_ms >= since_ms && verdict_is_settled(door->verdict);
+        is &= (waiter->excused >> (door - watch->doors) & 1) != 0 ||
+              (door->taken_ms >= waiter->since_ms && verdict_is_settled(door->verdict));
     }
     return is;
 }
@@ -265,7 +268,7 @@ static void release_waiters(struct watch *watch, bool releases_all)
 {
     for (struct waiter **at = &watch->waiters; *at != NULL;) {
         struct waiter *waiter = *at;
-        if (releases_all || is_fresh(watch, waiter->since_ms) ||
+        if (releases_all || is_fresh(watch, waiter) ||
             uv_now(watch->loop) - waiter->since_ms >= RECHECK_MAX_MS) {
             *at = waiter->next;
             waiter->done(waiter->ctx);
@@ -279,7 +282,6 @@ static void release_waiters(struct watch *watch, bool releases_all)
 static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
 {
     struct watch *watch = self;
-    (void)core;
     if (!watch->is_active) {
         done(ctx);
         return;
@@ -289,6 +291,13 @@ static void recheck(void *self, const struct core *core, void (*done)(void *ctx)
         (struct waiter){.next = watch->waiters, .since_ms = uv_now(watch->loop), .done = done, .ctx = ctx};
     watch->waiters = waiter;
     for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+        /* `init` and `join` name a pooler after its host's node. */
+        const uint32_t node = door->is_direct ? NO_NODE : record_find(&core->record, door->spec.name);
+        if (node != NO_NODE && core_host_is_silent(core, node) &&
+            door->verdict->outcome.state == PATH_CLOSED) {
+            waiter->excused |= 1U << (door - watch->doors);
+            continue;
+        }
         hang_up(door);
         door->role_due_ms = 0;
     }

@@ -8,6 +8,7 @@
 #include "cluster/reasons.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
+#include "controller/core/status.h"
 #include "hooks/agent_call.h"
 
 void job_release(struct job *job)
@@ -55,6 +56,7 @@ void job_equip(struct action *action, const struct core *core)
         struct node_status status;
         core_node_status(core, i, &status);
         action->replicas |= status.readable ? NODE_BIT(i) : 0;
+        action->silent |= core_host_is_silent(core, i) ? NODE_BIT(i) : 0;
     }
 }
 

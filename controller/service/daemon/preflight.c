@@ -34,13 +34,6 @@ struct preflight {
     uv_timer_t timer;     /* Runs while others are asked. */
 };
 
-/* Not the stamp's: a server that was restored from a backup has an old one. */
-static uint32_t epoch_of(const struct preflights *preflights, const struct spec *spec)
-{
-    const struct core *core = clusters_find(preflights->clusters, spec->settings.cluster);
-    return core != NULL && core->record.adopted ? core->record.epoch : 0;
-}
-
 /* --- At the leader. */
 
 static void on_closed(uv_handle_t *handle)
@@ -209,7 +202,8 @@ void preflight_start(struct preflights *preflights, const struct spec *spec, exe
     preflights->running = it;
     (void)uv_timer_init(preflights->loop, &it->timer);
     it->timer.data = it;
-    executor_check_in_epoch(preflights->executor, spec, epoch_of(preflights, spec), true, on_own, it);
+    executor_check_managed(preflights->executor, spec,
+                           clusters_find(preflights->clusters, spec->settings.cluster), true, on_own, it);
 }
 
 void preflight_stop(struct preflights *preflights)
@@ -262,7 +256,8 @@ void preflight_take(struct preflights *preflights, uint32_t from_id, const char 
                fields_decode(&spec_schema, json_object_get(json, "spec"), &spec, &err) == ERR_OK) {
         struct visit *visit = allocate(sizeof *visit);
         *visit = (struct visit){.preflights = preflights, .leader_id = from_id, .id = id};
-        executor_check_in_epoch(preflights->executor, &spec, epoch_of(preflights, &spec), false, on_asked,
-                                visit);
+        executor_check_managed(preflights->executor, &spec,
+                               clusters_find(preflights->clusters, spec.settings.cluster), false, on_asked,
+                               visit);
     }
 }
