@@ -21,13 +21,20 @@ static const char *kind_of(const json_t *recovery)
                                          : text_of(recovery, "kind");
 }
 
+static const char *state_of(const json_t *hook)
+{
+    return is_set(hook, "unconfirmed") ? "unconfirmed" : text_of(hook, "state");
+}
+
 static void show_hooks(const json_t *hooks, const char *before)
 {
     struct table *table = table_new("HOOK EVENT EPOCH NODE STATE ATTEMPTS EXIT TOOK TIME OUTPUT");
     JSON_EACH (hook, hooks) {
         const char *output = text_of(hook, "output");
         const char *last_line = strrchr(output, '\n');
-        table_add_members(table, hook, "name event epoch node state attempts exit_code took_ms time");
+        table_add_members(table, hook, "name event epoch node");
+        table_add(table, "%s", state_of(hook));
+        table_add_members(table, hook, "attempts exit_code took_ms time");
         table_add(table, "%s", last_line == NULL ? output : last_line + 1);
     }
     table_print(table, before);

@@ -38,53 +38,73 @@ export function controllers(cluster, { explanation }) {
 }
 
 /**
- * @param {Cluster} cluster
- * @param {Pooler} pooler
+ * The hook that redirects a host's pooler and the test of that pooler share a row.
+ * @param {Pooler[]} list
+ * @returns {{name: string, hooks: Pooler[], frontend?: Pooler}[]}
  */
-function findTest({ path }, pooler) {
-  return path && pooler.kind === "frontend" && path.frontends.find((it) => it.name === pooler.name);
+function byHost(list)
+{
+    const hooks = list.filter((it) => it.kind === "hook");
+    const rows =
+        list.filter((it) => it.kind === "frontend").map((frontend) => ({
+                                                            name : frontend.name,
+                                                            frontend,
+                                                            hooks : hooks.filter(
+                                                                (it) => it.name.endsWith(`@${frontend.name}`))
+                                                        }));
+    const others = hooks.filter((hook) => !rows.some((row) => row.hooks.includes(hook)));
+    return [...rows, ...others.map((hook) => ({name : hook.name, hooks : [ hook ]})) ];
 }
 
 /**
  * @param {Cluster} cluster
- * @param {Pooler} pooler
+ * @param {Pooler[]} runs The frontend's comes last.
+ * @param {FrontendTest | undefined} test
  */
-function redirection(cluster, pooler) {
-  const test = findTest(cluster, pooler);
-  // A redirection does not wait for a pooler that is closed, and counts as done.
-  if (pooler.state === "done" && test && test.state === "closed") {
-    return h("span.note", "not confirmed");
-  }
-  if (pooler.state === "done") {
-    const verb = pooler.kind === "frontend" ? "confirmed on" : "pointed at";
+function redirection(cluster, runs, test)
+{
+    const last = runs[runs.length - 1];
+    const troubled = runs.find((it) => ["failed", "retrying"].includes(it.state));
+    if (troubled) {
+        return [ badge("error", troubled.state), h("p.note", troubled.error) ];
+    }
+    if (last.state === "pending") {
+        return badge("warning", last.state);
+    }
+    if (last.state === "none") {
+        return h("span.note", "none on record");
+    }
+    // A redirection does not wait for a pooler that is closed, and counts as done.
+    if (last.unconfirmed || (test && test.state === "closed")) {
+        return h("span.note", "not confirmed");
+    }
+    const verb = last.kind === "frontend" ? "confirmed on" : "pointed at";
     // It is a past event, so only a login that works now makes it green.
     const tone = test && test.state === "working" ? "good" : "muted";
-    return [badge(tone, `${verb} ${cluster.primary}`), h("p.note", time(pooler.time))];
-  }
-  if (pooler.state === "none") {
-    return h("span.note", "none on record");
-  }
-  return [badge(pooler.state === "pending" ? "warning" : "error", pooler.state), h("p.note", pooler.error)];
+    return [ badge(tone, `${verb} ${cluster.primary}`), h("p.note", time(last.time)) ];
 }
 
-/**
- * @param {Cluster} cluster
- * @param {Pooler} pooler
- */
-function login(cluster, pooler) {
-  const test = findTest(cluster, pooler);
-  /** @type {Record<string, Tone>} */
-  const tones = { working: "good", pending: "muted", closed: "warning", full: "warning", untestable: "warning" };
-  return test ? badge(tones[test.state] || "error", test.state) : "";
+/** @param {FrontendTest} test */
+function login(test)
+{
+    /** @type {Record<string, Tone>} */
+    const tones =
+        {working : "good", pending : "muted", closed : "warning", full : "warning", untestable : "warning"};
+    return badge(tones[test.state] || "error", test.state);
 }
 
 /** @param {Cluster} cluster */
 export function poolers(cluster) {
-  const list = cluster.poolers || [];
-  return panel("poolers", "Poolers and balancers", list.length === 0
-    ? note("No switch hook or frontend is reported.")
-    : table(["Name", "Login", "Last redirection"], list.map((it) =>
-      [[it.name, " ", h("span.note", it.kind)], login(cluster, it), redirection(cluster, it)])));
+    const rows = byHost(cluster.poolers || []).map(({name, hooks, frontend}) => {
+        const test = frontend && cluster.path && cluster.path.frontends.find((it) => it.name === name);
+        return [
+            name, test ? login(test) : "",
+            redirection(cluster, frontend ? [...hooks, frontend ] : hooks, test)
+        ];
+    });
+    return panel("poolers", "Poolers and balancers",
+                 rows.length === 0 ? note("No switch hook or frontend is reported.")
+                                   : table([ "Name", "Login", "Last redirection" ], rows));
 }
 
 /** @param {Slot} slot */

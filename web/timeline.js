@@ -16,8 +16,12 @@ function frozenPositions(it) {
 /** @param {Recovery} it */
 function redirections(it) {
   const runs = it.hooks.filter((run) => run.event === "switch");
-  return runs.length === 0 ? "no switch hook is on record" : runs.map((run) =>
-    [badge(run.state === "done" ? "good" : "error", `${run.name}: ${run.state}`), " "]);
+  return runs.length === 0
+             ? "no switch hook is on record"
+             : runs.map((run) => [run.unconfirmed ? badge("muted", `${run.name}: unconfirmed`)
+                                                  : badge(run.state === "done" ? "good" : "error",
+                                                          `${run.name}: ${run.state}`),
+                                  " "]);
 }
 
 /** @param {Recovery} it */

@@ -94,6 +94,7 @@ interface Pooler {
   name: string;
   kind: string;
   state: string;
+  unconfirmed?: boolean;
   time: string | null;
   error: string | null;
 }
@@ -175,7 +176,7 @@ interface Recovery {
   arithmetic: string | null;
   positions: { node: string; timeline: number; lsn: string | null }[];
   steps: { step: string; time: string; after_ms: number }[];
-  hooks: { name: string; event: string; state: string }[];
+  hooks: {name: string; event : string; state : string; unconfirmed?: boolean}[];
   discarded?: Discarded[];
 }
 

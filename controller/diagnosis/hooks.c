@@ -26,6 +26,11 @@ bool hook_is_current(const struct record *record, const struct members *members,
             frontend_find(&record->settings, hook->name + strlen(FRONTEND_PREFIX)) != NULL);
 }
 
+bool hook_is_unconfirmed(const struct hook_result *hook)
+{
+    return hook->done && starts_with(hook->name, FRONTEND_PREFIX) && hook->output[0] != '\0';
+}
+
 bool hook_routes_clients(const struct hook_result *hook)
 {
     return hook->event == HOOK_SWITCH || hook->event == HOOK_RESUME || hook->event == HOOK_REPLICAS;

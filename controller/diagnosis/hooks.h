@@ -14,4 +14,7 @@ bool hook_routes_clients(const struct hook_result *hook);
 /* NULL: there is none of that name. */
 const struct frontend_spec *frontend_find(const struct settings *settings, const char *name);
 
+/* A frontend that counts as done although nobody could log in to it, such as one whose host is off. */
+bool hook_is_unconfirmed(const struct hook_result *hook);
+
 #endif

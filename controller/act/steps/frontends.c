@@ -70,6 +70,8 @@ static void judge_failed_login(struct frontend_check *check, const struct error 
     bool lacks_probe_role = check->is_from_init && frontend_login_was_denied(err);
     if (!lacks_probe_role && !is_harmlessly_closed(check->action, err)) {
         judge_failure(check, err);
+    } else { /* It keeps no recovery open, but must not look confirmed: see hook_is_unconfirmed(). */
+        (void)snprintf(check->problem, sizeof check->problem, "%s", err->message);
     }
 }
 

@@ -47,11 +47,12 @@ static json_t *show_positions(const struct recovery *recovery)
 static json_t *show_hook(const struct api_source *source, const struct record *record,
                          const struct hook_result *hook)
 {
-    return json_pack("{s:s, s:s, s:i, s:o, s:s, s:i, s:I, s:I, s:o, s:o}", "name", hook->name, "event",
+    return json_pack("{s:s, s:s, s:i, s:o, s:s, s:i, s:I, s:I, s:o, s:o, s:b}", "name", hook->name, "event",
                      hook_event_names[hook->event], "epoch", (int)hook->epoch, "node", SHOW_TEXT(hook->node),
                      "state", hook_state(source, record, hook), "attempts", (int)hook->attempts, "exit_code",
                      (json_int_t)hook->exit_code, "took_ms", (json_int_t)hook->took_ms, "time",
-                     show_time(hook->time_ms), "output", SHOW_TEXT(hook->output));
+                     show_time(hook->time_ms), "output", SHOW_TEXT(hook->output), "unconfirmed",
+                     hook_is_unconfirmed(hook));
 }
 
 static json_t *show_ledger(const struct api_source *source, const struct record *record, uint32_t first_epoch,

@@ -1325,6 +1325,7 @@ components:
         took_ms: {type: integer}
         time: {$ref: "#/components/schemas/Time"}
         output: {$ref: "#/components/schemas/Text"}
+        unconfirmed: {type: boolean, description: "A frontend that counts as done, although no login succeeded."}
 
     Pooler:
       type: object
@@ -1339,6 +1340,7 @@ components:
           description: Of its redirection in this epoch. It is not a live check.
         time: {$ref: "#/components/schemas/Time"}
         error: {$ref: "#/components/schemas/Text"}
+        unconfirmed: {type: boolean, description: "A frontend that counts as done, although no login succeeded."}
 
     Path:
       type: object
