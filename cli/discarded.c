@@ -1,5 +1,6 @@
 /* The part of `history` that says what repairs have discarded. */
 #include "cli/cli.h"
+#include "cli/recovery.h"
 
 static void show_relations(const json_t *report)
 {
@@ -35,7 +36,7 @@ void show_discarded_writes(const json_t *recovery, bool omits_empty)
         if (omits_empty && !has_details(report)) {
             continue;
         }
-        say("\nAfter %s %lld, ", text_of(recovery, "kind"), (long long)number_of(recovery, "id"));
+        say("\nAfter %s %lld, ", recovery_kind(recovery), (long long)number_of(recovery, "id"));
         say_lines(stdout, text_of(report, "summary"));
         if (!has_details(report)) {
             continue;

@@ -6,20 +6,10 @@
 #include "base/memory.h"
 #include "cli/cli.h"
 #include "cli/follow.h"
+#include "cli/recovery.h"
 
-static int64_t took_ms(const json_t *recovery)
-{
-    const json_t *steps = json_object_get(recovery, "steps");
-    return number_of(json_array_get(steps, json_array_size(steps) - 1), "after_ms");
-}
-
-/* A restart of the primary is recorded as a switchover that turns back, and a restore as a failover. */
-static const char *kind_of(const json_t *recovery)
-{
-    return is_set(recovery, "restart")   ? "restart"
-           : is_set(recovery, "restore") ? "restore"
-                                         : text_of(recovery, "kind");
-}
+#define CLIENTS_NOTE                                                                                         \
+    "Clients also need time to reconnect. One that was connected to a lost host first waits for its own timeout.\n"
 
 static const char *state_of(const json_t *hook)
 {
@@ -40,11 +30,44 @@ static void show_hooks(const json_t *hooks, const char *before)
     table_print(table, before);
 }
 
+static void show_steps(const json_t *recovery)
+{
+    struct table *table = table_new("STEP AFTER TIME MEANING");
+    JSON_EACH (step, json_object_get(recovery, "steps")) {
+        table_add_members(table, step, "step after_ms time");
+        table_add(table, "%s", recovery_step_meaning(recovery, text_of(step, "step")));
+    }
+    table_print(table, "\n");
+}
+
+static void show_summary(const json_t *recovery)
+{
+    char outage[PHRASE_SIZE];
+    const char *time = text_of(json_array_get(json_object_get(recovery, "steps"), 0), "time");
+    const char *from = text_of(recovery, "old_primary"), *to = text_of(recovery, "new_primary");
+    const char *route = is_set(recovery, "restart")       ? PHRASE("of %s", from)
+                        : is_set(recovery, "rolled_back") ? PHRASE("from %s, rolled back", from)
+                        : *to == '\0'                     ? PHRASE("from %s, not finished", from)
+                                                          : PHRASE("from %s to %s", from, to);
+    say_in(stdout, COLOR_BOLD, "%s %lld", recovery_kind(recovery), (long long)number_of(recovery, "id"));
+    say(" %s, at %s\n  cause: ", route, SHOWN_TIME(time));
+    say_lines(stdout, text_of(recovery, "cause"));
+    if (is_set(recovery, "rolled_back")) {
+        say("  rollback reason: ");
+        say_lines(stdout, text_of(recovery, "again"));
+    }
+    say("  writes stopped: %s\n", recovery_outage(recovery, outage));
+    say("  acknowledged commits lost: %s\n", recovery_loss(recovery));
+}
+
 static void show_recovery(const json_t *recovery)
 {
-    say("%s %lld, epoch %lld: %s%s\n", kind_of(recovery), (long long)number_of(recovery, "id"),
-        (long long)number_of(recovery, "epoch"), text_of(recovery, "step"),
+    char outage[PHRASE_SIZE];
+    say("%s %lld, epoch %lld: %s%s\n", recovery_kind(recovery), (long long)number_of(recovery, "id"),
+        (long long)number_of(recovery, "epoch"), recovery_step_meaning(recovery, text_of(recovery, "step")),
         is_set(recovery, "rolled_back") ? ", rolled back" : "");
+    say("%-15s %s\n", "writes stopped", recovery_outage(recovery, outage));
+    say("%-15s %s\n", "commits lost", recovery_loss(recovery));
     show_member(recovery, "cause", "cause");
     show_member(recovery, "again", is_set(recovery, "rolled_back") ? "rollback reason" : "retried because");
     show_member(recovery, "operator", "requested by");
@@ -57,7 +80,7 @@ static void show_recovery(const json_t *recovery)
     show_discarded_writes(recovery, false);
     table_show("\nWhat the controllers saw of the old primary:\n", json_object_get(recovery, "evidence"),
                "CONTROLLER HEALTH MESSAGE", "controller health message");
-    table_show("\n", json_object_get(recovery, "steps"), "STEP AFTER TIME", "step after_ms time");
+    show_steps(recovery);
     table_show("\nWhere each standby stood when it was detached:\n", json_object_get(recovery, "positions"),
                "STANDBY EPOCH TIMELINE LSN", "node epoch timeline lsn");
     show_hooks(json_object_get(recovery, "hooks"), "\n");
@@ -80,19 +103,15 @@ int run_history(struct cli *cli)
     } else if (json_array_size(answer) == 0) {
         say("there has been no failover or switchover\n");
     }
-    struct table *table = table_new("ID KIND EPOCH FROM TO STEP TOOK TIME CAUSE");
+    const char *separator = "";
     JSON_EACH (item, answer) {
-        table_add(table, "%lld", (long long)number_of(item, "id"));
-        table_add(table, "%s", kind_of(item));
-        table_add_members(table, item, "epoch old_primary new_primary");
-        table_add(table, "%s", is_set(item, "rolled_back") ? "rolled back" : text_of(item, "step"));
-        table_add(table, "%lldms", (long long)took_ms(item));
-        table_add(table, "%s", text_of(json_array_get(json_object_get(item, "steps"), 0), "time"));
-        table_add(table, "%s", text_of(item, "cause"));
-    }
-    table_print(table, "");
-    JSON_EACH (item, answer) {
+        say("%s", separator);
+        show_summary(item);
         show_discarded_writes(item, strcmp(text_of(item, "kind"), "failover") != 0);
+        separator = "\n";
+    }
+    if (find_by(answer, "kind", "failover") != NULL) {
+        say("\n" CLIENTS_NOTE);
     }
     json_decref(answer);
     return EXIT_DONE;
@@ -143,10 +162,12 @@ int run_hooks(struct cli *cli)
 
 /* --- events */
 
-static void add_event(json_t *events, const json_t *time, const char *cluster, const char *text)
+/* Programs read @what, so people get @shown. */
+static void add_event(json_t *events, const json_t *time, const char *cluster, const char *what,
+                      const char *shown)
 {
-    (void)json_array_append_new(events,
-                                json_pack("{s:O, s:s, s:s}", "time", time, "cluster", cluster, "what", text));
+    (void)json_array_append_new(events, json_pack("{s:O, s:s, s:s, s:s}", "time", time, "cluster", cluster,
+                                                  "what", what, "text", shown));
 }
 
 static int collect_events(struct cli *cli, const char *cluster, json_t *events)
@@ -158,9 +179,10 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
     }
     JSON_EACH (item, history) {
         JSON_EACH (step, json_object_get(item, "steps")) {
-            add_event(
-                events, json_object_get(step, "time"), cluster,
-                PHRASE("%s %lld %s", kind_of(item), (long long)number_of(item, "id"), text_of(step, "step")));
+            const char *title = PHRASE("%s %lld", recovery_kind(item), (long long)number_of(item, "id"));
+            add_event(events, json_object_get(step, "time"), cluster,
+                      PHRASE("%s %s", title, text_of(step, "step")),
+                      PHRASE("%s: %s", title, recovery_step_meaning(item, text_of(step, "step"))));
         }
     }
     json_decref(history);
@@ -169,9 +191,11 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
         return exit_code;
     }
     JSON_EACH (item, hooks) {
+        const char *run = PHRASE("hook %s %s", text_of(item, "name"), text_of(item, "event"));
+        const long long epoch = number_of(item, "epoch");
         add_event(events, json_object_get(item, "time"), cluster,
-                  PHRASE("hook %s %s %s, epoch %lld", text_of(item, "name"), text_of(item, "event"),
-                         text_of(item, "state"), (long long)number_of(item, "epoch")));
+                  PHRASE("%s %s, epoch %lld", run, text_of(item, "state"), epoch),
+                  PHRASE("%s %s, epoch %lld", run, state_of(item), epoch));
     }
     json_decref(hooks);
     exit_code = ask(cli, &notices, NULL, "/v1/clusters/%s/events", cluster);
@@ -179,7 +203,8 @@ static int collect_events(struct cli *cli, const char *cluster, json_t *events)
         return exit_code;
     }
     JSON_EACH (item, notices) {
-        add_event(events, json_object_get(item, "time"), cluster, text_of(item, "what"));
+        add_event(events, json_object_get(item, "time"), cluster, text_of(item, "what"),
+                  text_of(item, "what"));
     }
     json_decref(notices);
     return EXIT_DONE;
@@ -203,7 +228,7 @@ static void show_events(const struct cli *cli, const json_t *events)
             print_json_as(sorted[i], JSON_COMPACT); /* One a line, as a stream of events would be. */
         } else {
             say("%s  %s  ", text_of(sorted[i], "time"), text_of(sorted[i], "cluster"));
-            say_lines(stdout, text_of(sorted[i], "what"));
+            say_lines(stdout, text_of(sorted[i], "text"));
         }
     }
     free(sorted);

@@ -52,6 +52,9 @@ const PHASES = [
 
 /** @param {Recovery} it */
 function verdict(it) {
+    if (it.restore) {
+        return badge("warning", "commits after the target discarded");
+    }
   if (it.accept_loss) {
     return badge("error", "data loss accepted");
   }
@@ -109,6 +112,17 @@ function cause(it) {
 }
 
 /**
+ * As in `pgregent history`.
+ * @param {Recovery} it
+ * @param {number} took From its beginning, which leaves out the detection of a failure.
+ */
+function outage({writes_stopped_ms : stopped}, took)
+{
+    return typeof stopped === "number" ? `at most ${(Math.ceil(stopped / 100) / 10).toFixed(1)}\u00a0s`
+                                       : `at least ${(Math.floor(took / 100) / 10).toFixed(1)}\u00a0s`;
+}
+
+/**
  * @param {Recovery} it
  * @param {boolean} isOpen
  * @param {string | null} waitingFor
@@ -116,12 +130,12 @@ function cause(it) {
 function recovery(it, isOpen, waitingFor) {
   const took = reachedAfter(it, "committed");
   const nodes = it.restart || it.rolled_back ? it.old_primary : `${it.old_primary} → ${it.new_primary || "?"}`;
-  return tag("details.recovery", { "data-key": it.id, open: isOpen },
-    h("summary", h("strong", `${recoveryTitle(it)} ${it.id}: ${nodes}`), " ", verdict(it), " ",
-      it.rolled_back && badge("warning", "rolled back"), " ", discardedBadge(it), " ",
-      h("span.note", it.steps.length > 0 && time(it.steps[0].time),
-        took !== null && ` · commits after ${duration(took)}`)),
-    h("ol.phases", cause(it), PHASES.map((_, i) => phase(it, i, waitingFor)), discardedWrites(it)));
+  return tag("details.recovery", {"data-key" : it.id, open : isOpen},
+             h("summary", h("strong", `${recoveryTitle(it)} ${it.id}: ${nodes}`), " ", verdict(it), " ",
+               it.rolled_back && badge("warning", "rolled back"), " ", discardedBadge(it), " ",
+               h("span.note", it.steps.length > 0 && time(it.steps[0].time),
+                 took !== null && ` · writes stopped for ${outage(it, took)}`)),
+             h("ol.phases", cause(it), PHASES.map((_, i) => phase(it, i, waitingFor)), discardedWrites(it)));
 }
 
 /** @param {Details} details */

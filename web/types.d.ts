@@ -164,6 +164,7 @@ interface Recovery {
   evidence: { controller: string | null; health: string; message: string | null }[];
   again: string | null;
   accept_loss: boolean;
+  writes_stopped_ms?: number|null;
   asynchronous?: boolean;
   loss: string | null;
   rolled_back: boolean;

@@ -132,6 +132,8 @@ struct recovery {
     bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
     bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
     bool skips_checkpoint; /* The old primary is halted without one, and then needs crash recovery. */
+    uint64_t
+        down_ms; /* A failover: so long before it began, the old primary was last seen able to commit. 0: unknown. */
     bool restores;         /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
 };
 

@@ -223,6 +223,7 @@ static const struct field recovery_fields[] = {
     FIELD_BOOL(struct recovery, is_asynchronous, .since = 2),
     FIELD_BOOL(struct recovery, is_unattended, .since = 3),
     FIELD_BOOL(struct recovery, skips_checkpoint, .since = 3),
+    FIELD_U64(struct recovery, down_ms, .since = 4),
     FIELD_BOOL(struct recovery, restores, .since = 4),
     FIELD_END,
 };

@@ -166,6 +166,11 @@ bool view_is_dead(const struct core *core, uint32_t node)
 
 void view_testify(const struct core *core, struct recovery *ret_recovery)
 {
+    enum { DOWN_MS_FORMAT = 4 };
+    if (core->format >= DOWN_MS_FORMAT && ret_recovery->kind == RECOVERY_FAILOVER &&
+        core->outcome.served_ms != 0) {
+        ret_recovery->down_ms = core->now_ms - core->outcome.served_ms + 1;
+    }
     ret_recovery->n_witnesses = 0;
     for (unsigned c = 0; c < core->n_controllers; c++) {
         const struct opinion *opinion = view_opinion(core, c, core->record.primary);

@@ -46,30 +46,39 @@ static void test_history_tells_a_recovery_whole(void **state)
     struct world *world = *state;
     struct record *record = &world->core.record;
     record->n_history = 1;
-    record->history[0] = (struct recovery){.id = 3,
-                                           .step = STEP_CLOSED,
-                                           .epoch = 7,
-                                           .attempts = 1,
-                                           .cause = "pg3 is down",
-                                           .n_witnesses = 1,
-                                           .witnesses = {{1, VERDICT_DOWN, "connection refused"}},
-                                           .began_ms = 1000,
-                                           .candidate_name = "pg1",
-                                           .n_frozen = 1,
-                                           .frozen = {{"pg2", 7, {3, 0x4000000}}},
-                                           .step_time_ms = {[STEP_BEGUN] = 1000, [STEP_REVOKED] = 1120}};
+    record->history[0] = (struct recovery){
+        .id = 3,
+        .step = STEP_CLOSED,
+        .epoch = 7,
+        .attempts = 1,
+        .cause = "pg3 is down",
+        .n_witnesses = 1,
+        .witnesses = {{1, VERDICT_DOWN, "connection refused"}},
+        .began_ms = 1000,
+        .old_primary_name = "pg3",
+        .candidate_name = "pg1",
+        .n_frozen = 1,
+        .frozen = {{"pg2", 7, {3, 0x4000000}}},
+        .step_time_ms = {[STEP_BEGUN] = 1000, [STEP_REVOKED] = 1120, [STEP_COMMITTED] = 1450}};
     record->n_ledger = 1;
     record->ledger[0] = (struct hook_result){
         .name = "vip", .event = HOOK_SWITCH, .epoch = 7, .output = "a\nlast", .time_ms = 1100};
     record->n_notices = 1;
     record->notices[0] = (struct notice){.time_ms = 900, .text = "pg2 is drained by ann"};
     pgregent(world, EXIT_DONE, "history main");
-    expect_text(run.out.text,
-                "3   failover  7      -     pg1  closed  120ms  1970-01-01T00:00:01.000Z  pg3 is down\n");
+    expect_text(run.out.text, "failover 3 from pg3 to pg1, at 1970-01-01 00:00:01 UTC\n  cause: pg3 is down\n"
+                              "  writes stopped: at least 0.4 s\n  acknowledged commits lost: none\n");
+    record->history[0].down_ms = 1520;
+    record->history[0].is_asynchronous = true;
+    record->history[0].old_primary = 2;
+    pgregent(world, EXIT_DONE, "history main");
+    expect_text(
+        run.out.text,
+        "  writes stopped: at most 2.0 s\n  acknowledged commits lost: possibly some (asynchronous)\n");
     pgregent(world, EXIT_DONE, "history main 3");
     expect_text(run.out.text, "cause           pg3 is down\n");
     expect_text(run.out.text, "down    connection refused\n");
-    expect_text(run.out.text, "revoked  120ms  1970-01-01T00:00:01.120Z\n");
+    expect_text(run.out.text, "revoked    120ms  1970-01-01T00:00:01.120Z  standbys detached\n");
     expect_text(run.out.text, "pg2      7      3         0/4000000\n");
     pgregent(world, EXIT_DONE, "hooks main");
     expect_text(run.out.text, "last\n");
@@ -78,9 +87,11 @@ static void test_history_tells_a_recovery_whole(void **state)
     pgregent(world, EXIT_USAGE, "hooks main run vip");
     pgregent(world, EXIT_DONE, "events");
     expect_text(run.out.text, "00.900Z  main  pg2 is drained by ann\n"
-                              "1970-01-01T00:00:01.000Z  main  failover 3 begun\n"
+                              "1970-01-01T00:00:01.000Z  main  failover 3: started\n"
                               "1970-01-01T00:00:01.100Z  main  hook vip switch retrying, epoch 7\n"
-                              "1970-01-01T00:00:01.120Z  main  failover 3 revoked\n");
+                              "1970-01-01T00:00:01.120Z  main  failover 3: standbys detached\n");
+    pgregent(world, EXIT_DONE, "events --output json");
+    expect_text(run.out.text, "\"what\":\"failover 3 revoked\"");
 }
 
 /* --- Exit codes */
@@ -596,7 +607,7 @@ static void test_a_single_cluster_needs_no_name(void **state)
     world->core.record.n_history = 1;
     world->core.record.history[0] = (struct recovery){.id = 4, .step = STEP_CLOSED, .epoch = 7};
     pgregent(world, EXIT_DONE, "history 4");
-    expect_text(run.out.text, "failover 4, epoch 7: closed\n");
+    expect_text(run.out.text, "failover 4, epoch 7: finished\n");
 }
 
 static void test_the_name_of_a_cluster_means_that_cluster(void **state)

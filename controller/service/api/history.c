@@ -81,6 +81,16 @@ static const struct task *find_failing_hooks(const struct core *core)
     return NULL;
 }
 
+/* An upper bound. A switchover may stop writes as soon as it begins. */
+static json_t *show_writes_stopped(const struct recovery *recovery)
+{
+    const int64_t ended_ms = recovery->step_time_ms[STEP_COMMITTED];
+    const bool is_known = recovery->kind != RECOVERY_FAILOVER || recovery->down_ms != 0;
+    return ended_ms >= recovery->began_ms && ended_ms != 0 && is_known
+               ? json_integer(ended_ms - recovery->began_ms + (int64_t)recovery->down_ms)
+               : json_null();
+}
+
 static json_t *show_recovery(const struct api *api, const struct core *core, const struct recovery *recovery)
 {
     const struct record *record = &core->record;
@@ -90,7 +100,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
         is_open && recovery->step == STEP_COMMITTED ? find_failing_hooks(core) : NULL;
     return json_pack(
         "{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, s:b, s:b, "
-        "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+        "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
         "id", (json_int_t)recovery->id, "kind", recovery_kind_names[recovery->kind], "step",
         step_names[recovery->step], "over", !is_open || failing != NULL, "unfinished",
         failing == NULL ? json_null() : SHOW_TEXT(failing->text), "epoch", (int)recovery->epoch, "attempts",
@@ -106,7 +116,7 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
         SHOW_TEXT(recovery->arithmetic), "positions", show_positions(recovery), "steps", show_steps(recovery),
         "skip_hooks", SHOW_TEXT(recovery->skip_hooks), "hooks",
         show_ledger(&api->source, record, first_epoch, recovery->epoch), "discarded",
-        show_discarded(&api->source, core, recovery->id));
+        show_discarded(&api->source, core, recovery->id), "writes_stopped_ms", show_writes_stopped(recovery));
 }
 
 /* The i-th recovery on record, the newest last; NULL behind it. Those in the history are over, be it because

@@ -1707,6 +1707,10 @@ components:
         skip_hooks: {$ref: "#/components/schemas/Text"}
         hooks: {type: array, items: {$ref: "#/components/schemas/HookRun"}}
         discarded: {type: array, items: {$ref: "#/components/schemas/Discarded"}}
+        writes_stopped_ms:
+          type: integer
+          nullable: true
+          description: At most so long, no primary accepted writes. It is null until one does, or if unknown.
 
     Discarded:
       type: object
