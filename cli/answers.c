@@ -34,15 +34,14 @@ void show_readiness(const json_t *cluster, bool is_brief)
 {
     const json_t *readiness = json_object_get(cluster, "failover_ready");
     /* One colour for the whole phrase, so that it can be searched for. */
-    if (is_set(readiness, "ready")) { /* "yes, unless …" */
-        say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_GREEN, "can fail over now: %s",
-               text_of(readiness, "reason"));
+    if (is_set(readiness, "ready") && !is_limited(cluster)) { /* "yes, unless …" */
+        say_in(stdout, COLOR_GREEN, "can fail over now: %s", text_of(readiness, "reason"));
         say("\n");
         return;
     }
     struct problem obstacle = problem_beside(readiness, "reason");
     say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_RED, "can fail over now: %s",
-           is_limited(cluster) ? "not reliably" : "no");
+           is_limited(cluster) ? "partly" : "no");
     say("%s", *obstacle.message == '\0' ? "" : ": ");
     say_parts(stdout, is_brief ? PROBLEM(.message = obstacle.message) : obstacle);
 }

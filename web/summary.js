@@ -93,52 +93,70 @@ function fact(key, label, tone, value, reason) {
 }
 
 /** @param {Cluster} cluster */
-function writesFact({ writes, primary, path }) {
-  if (!writes || writes.accepted === null) {
-    return fact("writes", "Writes", "warning", "Unknown", writes ? writes.reason : null);
-  }
-  if (writes.accepted && path && path.state in PATH_FAULTS) {
-    return fact("writes", "Writes", "error", PATH_FAULTS[path.state].writes, path.reason);
-  }
-  if (writes.accepted && path && path.state === "unknown") {
-    return fact("writes", "Writes", "warning", "Unknown", path.reason);
-  }
-  return writes.accepted
-    ? fact("writes", "Writes", "good", "Accepted", `on primary ${primary}`)
-    : fact("writes", "Writes", "error", "Blocked", writes.reason);
+function writesFact({writes, primary, path, direct_route : direct})
+{
+    if (!writes || writes.accepted === null) {
+        return fact("writes", "Writes", "warning", "Unknown", writes ? writes.reason : null);
+    }
+    if (writes.accepted && path && path.state in PATH_FAULTS) {
+        return fact("writes", "Writes", "error", PATH_FAULTS[path.state].writes, path.reason);
+    }
+    if (writes.accepted && path && path.state === "unknown") {
+        return fact("writes", "Writes", "warning", "Unknown", path.reason);
+    }
+    if (writes.accepted && direct && !["working", "pending", "untestable"].includes(direct.state)) {
+        return fact("writes", "Writes", "warning", "Unknown", `the direct route is ${direct.state}`);
+    }
+    return writes.accepted ? fact("writes", "Writes", "good", "Accepted", `on primary ${primary}`)
+                           : fact("writes", "Writes", "error", "Blocked", writes.reason);
 }
 
 /** @param {Cluster} cluster */
-function durabilityFact({ rule, writes, phase }) {
-  if (!rule) {
-    return fact("durability", "Durability", "muted", "Unknown", "the cluster is not adopted yet");
-  }
-  // The rule is what pgregent has asked for. Only the primary can say what is in force.
-  const acks = writes ? writes.acks : rule.acks;
-  if (acks === null) {
-    return fact("durability", "Durability", "muted", "Unknown", "no primary answers");
-  }
-  if (acks === 0) {
-    return fact("durability", "Durability", "warning", "Asynchronous", "commits wait for no standby");
-  }
-  return fact("durability", "Durability", phase === "degraded" ? "warning" : "good", "Synchronous", acks === rule.acks
-    ? `commits wait for ${rule.method} ${acks} of ${rule.names.join(", ")}`
-    : `commits wait for ${count(acks, "standby")}`);
+function protectionFact({rule, writes, phase, failover_ready : {ready, state}})
+{
+    // The rule is what pgregent has asked for. Only the primary can say what is in force.
+    const acks = writes ? writes.acks : rule && rule.acks;
+    if (acks === null) {
+        return fact("durability", "Protected", "error", "No", "pgregent sees no working primary");
+    }
+    if (acks === 0) {
+        return fact("durability", "Protected", "error", "No",
+                    "commits are asynchronous and can be lost with the primary");
+    }
+    const waits = rule && acks === rule.acks
+                      ? `commits wait for ${rule.method} ${acks} of ${rule.names.join(", ")}`
+                      : `commits wait for ${count(acks, "standby")}`;
+    if (ready) {
+        return phase === "degraded"
+                   ? fact("durability", "Protected", "warning", "Not fully", `${waits}, but not as specified`)
+                   : fact("durability", "Protected", state === "limited" ? "warning" : "good", "Yes", waits);
+    }
+    return state === "limited" ? fact("durability", "Protected", "warning", "Not fully",
+                                      `${waits}, but a failover may have problems`)
+                               : fact("durability", "Protected", "error", "No",
+                                      `${waits}, but a failed primary would not be replaced`);
 }
 
 /** @param {Cluster} cluster */
 function readinessFact({ failover_ready: { ready, reason, state, problem }, problems: listed = [] }) {
-  if (!problem) {
-    return fact("readiness", "Automatic failover", ready ? "good" : "warning", ready ? "Ready" : "Not ready", reason);
-  }
-  const isHintListed = listed.some((it) => it.hint === problem.hint);
-  return fact("readiness", "Automatic failover", "warning", state === "limited" ? "Limited" : "Not ready",
-    problem.hint && !isHintListed && state !== "limited" ? `${problem.message}. ${problem.hint}` : problem.message);
+    const label = "Can fail over now";
+    if (state === "limited") {
+        return fact("readiness", label, "warning", "Partly", problem ? problem.message : reason);
+    }
+    if (ready) {
+        return fact("readiness", label, "good", "Yes", reason && reason.replace(/^yes,? ?/, ""));
+    }
+    const hint = problem && !listed.some((it) => it.hint === problem.hint) && problem.hint;
+    return fact("readiness", label, "error", "No",
+                problem ? [ problem.message, hint ].filter(Boolean).join(". ") : reason);
 }
 
-/** @param {Cluster} cluster */
+/**
+ * The three answers with which `pgregent status` begins. tests/integration/monitoring compares them.
+ * @param {Cluster} cluster
+ */
 export function facts(cluster) {
-  return h("dl.facts", writesFact(cluster), durabilityFact(cluster), readinessFact(cluster));
+    return h("dl.facts", writesFact(cluster), protectionFact(cluster), readinessFact(cluster));
 }
 
 /**

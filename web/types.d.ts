@@ -26,6 +26,7 @@ interface Cluster {
   sites?: Site[];
   poolers?: Pooler[];
   path?: { state: string; reason: string | null; frontends: FrontendTest[] };
+  direct_route?: {state: string}|null;
   slots?: Slot[] | null;
   archive?: Archive | null;
   backups?: Backups | null;

@@ -549,7 +549,7 @@ static void test_only_a_blocked_failover_leaves_the_primary_unreplaced(void **st
         "would not be replaced (commits are still synchronous)\ncan fail over now: no: a\n  HINT: A\n");
     answer_as_leader(world, 200, NOT_READY("\"state\": \"limited\", \"problem\": {\"message\": \"a\"}"));
     pgregent(world, EXIT_DONE, "status main");
-    expect_text(run.out.text, "but a failover may have problems\ncan fail over now: not reliably: a\n");
+    expect_text(run.out.text, "but a failover may have problems\ncan fail over now: partly: a\n");
     answer_as_leader(world, 200, NOT_READY("\"reason\": \"a\""));
     pgregent(world, EXIT_DONE, "status main");
     expect_text(run.out.text,

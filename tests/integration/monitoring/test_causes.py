@@ -42,6 +42,22 @@ def save(site, browser, name):
         pathlib.Path(directory, f"{name}.txt").write_text(site.machines[1].run("pgregent explain main", expect=None))
 
 
+def expect_same_verdicts(site, browser):
+    words = {"accepting writes": "Accepted", "NOT accepting writes": "Blocked", "may not be accepting writes": "Unknown",
+             "NOT accepting writes from some clients": "Blocked for some clients"}
+
+    def compare():
+        writes, protected, ready = site.machines[1].run("pgregent status main", expect=None).splitlines()[:3]
+        printed = [words[re.match(r"main: (.*?)(?::| on primary)", writes)[1]],
+                   *(re.match(r".*?: ([a-z ]+)", line)[1].capitalize() for line in (protected, ready))]
+        shown = browser.execute_script("return [...document.querySelectorAll('.facts strong')].map(it => it.innerText)")
+        if printed != shown:
+            raise NotYet(f"status has {printed}, the page {shown}")
+        return True
+
+    wait_for(compare, "the page agrees with status", every=0.5)
+
+
 def expect_causes(site, browser, name, *expected, consequences=()):
     """@expected: (code, subject) of each problem that has no cause. @consequences: codes among the others."""
     def find():
@@ -59,8 +75,15 @@ def expect_causes(site, browser, name, *expected, consequences=()):
             if problem["reason_code"] in consequences:
                 browser.wait_text("#problems", problem["message"])
         wait_for(lambda: browser.count("#problems > li") == len(expected), "one banner for each cause", every=0.2)
+        expect_same_verdicts(site, browser)
     finally:
         save(site, browser, name)
+
+
+def test_healthy(site, browser):
+    browser.wait_text("#readiness.good", "Yes")
+    expect_same_verdicts(site, browser)
+    save(site, browser, "healthy")
 
 
 def test_lost_pooler(site, browser):
@@ -109,5 +132,5 @@ def test_lost_host(site, browser):
     expect_causes(site, browser, "host", ("host_down", "db1"),
                   consequences=["quorum_beside_primary", "frontend_unreachable"])
     assert "running" not in browser.wait_text("[data-node=db1]", "rejoin waiting")
-    browser.wait_text("#readiness.warning", "Limited")
+    browser.wait_text("#readiness.warning", "Partly")
     assert "3 of 3" not in browser.wait_text("#controllers", "no report")

@@ -117,7 +117,7 @@ def test_page_shows_that_clients_cannot_write_although_the_primary_is_up(watched
 def test_page_watches_a_failover_and_performs_a_switchover(watched, browser, ui):
     old, (first, second) = watched.wait_whole()
     assert ui.token not in browser.current_url
-    browser.wait_text("#readiness", "Ready")
+    browser.wait_text("#readiness", "Yes")
     wait_for(lambda: browser.count("#topology .link.sync") == 2, "two synchronous standbys", every=0.2)
     for panel, text in [("topology", "lag "), ("controllers", "leader"), ("poolers", "pgbouncer"), ("slots", "backup"),
                         ("archive", "archiving")]:
