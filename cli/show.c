@@ -5,6 +5,8 @@
 
 #include "cli/cli.h"
 
+enum { FINDING_TEXT_SIZE = 1024 };
+
 int run_spec(struct cli *cli)
 {
     json_t *answer;
@@ -33,17 +35,51 @@ bool has_errors(const json_t *findings)
     return find_by(findings, "level", "error") != NULL;
 }
 
+/* Its lines have no label, so that SQL can be pasted. */
+static void show_script(const char *script)
+{
+    say("  HINT:\n");
+    for (; *script != '\0'; script += strspn(script, "\n")) {
+        size_t length = strcspn(script, "\n");
+        say("    %.*s\n", (int)length, script);
+        script += length;
+    }
+}
+
+static const char *describe(const json_t *finding, char ret_text[FINDING_TEXT_SIZE])
+{
+    const char *node = text_of(finding, "node");
+    return text_format(ret_text, FINDING_TEXT_SIZE, "%s%s%s", node, *node == '\0' ? "" : ": ",
+                       text_of(finding, "what"));
+}
+
 static void show_finding(const json_t *finding)
 {
-    const char *level = text_of(finding, "level"), *node = text_of(finding, "node"),
-               *mend = text_of(finding, "mend");
-    say_in(stdout, level_color(level), "%-8s", level);
-    say(" %s%s", node, *node == '\0' ? "" : ": ");
-    say_lines(stdout, text_of(finding, "what"));
-    for (; *mend != '\0'; mend += strspn(mend, "\n")) { /* No label, so that SQL can be pasted. */
-        size_t length = strcspn(mend, "\n");
-        say("           %.*s\n", (int)length, mend);
-        mend += length;
+    char text[FINDING_TEXT_SIZE];
+    const char *fix = text_of(finding, "mend");
+    const bool is_script = strchr(fix, '\n') != NULL,
+               has_passed = strcmp(text_of(finding, "level"), "ok") == 0;
+    say_problem(stdout, text_of(finding, "level"),
+                PROBLEM(.message = describe(finding, text), .detail = has_passed ? fix : NULL,
+                        .hint = is_script || has_passed ? NULL : fix));
+    if (is_script && !has_passed) {
+        show_script(fix);
+    }
+}
+
+/* The advice of a consequence would mislead, such as listen_addresses for a host without power. */
+static void show_cause(const json_t *cause, const json_t *findings)
+{
+    char text[FINDING_TEXT_SIZE];
+    show_problem(stdout, cause);
+    say("  CONSEQUENCES:\n");
+    JSON_EACH (item, findings) {
+        const json_t *its = json_object_get(item, "cause");
+        if (its != NULL && strcmp(text_of(its, "reason_code"), text_of(cause, "reason_code")) == 0 &&
+            strcmp(text_of(its, "subject"), text_of(cause, "subject")) == 0) {
+            say("  - %s: ", text_of(item, "level"));
+            say_parts_at(stdout, 2, PROBLEM(.message = describe(item, text)));
+        }
     }
 }
 
@@ -52,8 +88,12 @@ void show_findings(const struct cli *cli, const json_t *answer)
     const json_t *findings = json_object_get(answer, "findings");
     unsigned n_passed = count_findings(findings, "ok"), n_errors = count_findings(findings, "error"),
              n_warnings = count_findings(findings, "warning");
+    JSON_EACH (cause, json_object_get(answer, "causes")) {
+        show_cause(cause, findings);
+    }
     JSON_EACH (item, findings) {
-        if (cli->options[OPTION_VERBOSE] != NULL || strcmp(text_of(item, "level"), "ok") != 0) {
+        if (!json_is_object(json_object_get(item, "cause")) &&
+            (cli->options[OPTION_VERBOSE] != NULL || strcmp(text_of(item, "level"), "ok") != 0)) {
             show_finding(item);
         }
     }

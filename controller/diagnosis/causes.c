@@ -31,7 +31,8 @@ enum link {
 #define POOLER_FAILS REASON_FRONTEND_REFUSING, REASON_FRONTEND_HUNG
 #define ON_LOST_HOST                                                                                         \
     NODE_DOWN, REASON_CONTROLLER_DOWN, REASON_AGENT_UNREACHABLE, REASON_FRONTEND_UNREACHABLE, HOOK_FAILS,    \
-        REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, SLOTS_FAIL
+        REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, SLOTS_FAIL, "node_silent", "controller_silent",       \
+        "hook_check_warning"
 
 /* The first row that fits decides. */
 static const struct cause_rule {
@@ -57,7 +58,7 @@ static const struct cause_rule {
     /* Lost controllers. An agent closes its pooler when it cannot tell where the primary is. */
     {CODES(REASON_NO_QUORUM, REASON_NO_LEADER), LINK_ANY,
      CODES(REASON_FAILOVER_BLOCKED, REASON_SWITCHOVER_BLOCKED, REASON_POOLER_CLOSED)},
-    {CODES(REASON_CONTROLLER_DOWN), LINK_HOST, CODES(REASON_POOLER_CLOSED)},
+    {CODES(REASON_CONTROLLER_DOWN), LINK_HOST, CODES(REASON_POOLER_CLOSED, "controller_silent")},
     {CODES(REASON_CONTROLLER_DOWN), LINK_AWAY_FROM_PRIMARY, CODES(REASON_QUORUM_BESIDE_PRIMARY)},
     /* A lost pooler */
     {CODES(REASON_POOLER_DOWN, REASON_POOLER_CLOSED), LINK_HOST,
@@ -73,7 +74,10 @@ static const struct cause_rule {
     {CODES(REASON_SERVER_STOPPED, REASON_SERVER_DOES_NOT_START, REASON_SERVER_KEEPS_CRASHING), LINK_NODE,
      CODES(NODE_DOWN)},
     {CODES(NODE_DOWN), LINK_NODE,
-     CODES(REASON_FAILOVER_PENDING, REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, REASON_CANNOT_MANAGE)},
+     CODES(REASON_FAILOVER_PENDING, REASON_REPAIR_NEEDED, REASON_STANDBY_IMPAIRED, REASON_CANNOT_MANAGE,
+           "node_silent")},
+    {CODES(IN_REPAIR, REASON_STANDBY_STARTING), LINK_NODE, CODES("node_silent")},
+    {CODES(REASON_AGENT_UNREACHABLE), LINK_HOST, CODES("hook_check_warning")},
     {CODES(NODE_DOWN, IN_REPAIR, REASON_STANDBY_STARTING, REASON_STANDBY_NOT_STREAMING), LINK_NODE,
      CODES(SLOTS_FAIL)},
     /* No primary to lead clients to */
@@ -292,4 +296,31 @@ json_t *problems_group(const struct diagnosis_input *input, const json_t *proble
     free(order);
     free(items);
     return grouped;
+}
+
+json_t *findings_group(const struct diagnosis_input *input, const json_t *problems, const json_t *findings)
+{
+    const size_t n_problems = json_array_size(problems);
+    struct item *items = allocate((n_problems + 1) * sizeof *items);
+    json_t *causes = json_array();
+    for (size_t i = 0, first = 0; i < n_problems; i++) {
+        read_item(input, json_array_get(problems, i), &items[i]);
+        first = json_is_object(json_object_get(items[i].json, "cause")) ? first : i;
+        items[i].cause = first == i ? NULL : &items[first];
+    }
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        struct item finding;
+        read_item(input, json_array_get(findings, i), &finding);
+        (void)json_object_set_new(finding.json, "cause", json_null());
+        if ((finding.cause = find_direct_cause(input, items, n_problems, &finding)) != NULL) {
+            join_group(&finding);
+        }
+    }
+    for (size_t i = 0; i < n_problems; i++) {
+        if (items[i].has_consequences) {
+            (void)json_array_append(causes, items[i].json);
+        }
+    }
+    free(items);
+    return causes;
 }

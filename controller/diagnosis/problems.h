@@ -27,4 +27,8 @@ struct diagnosis_input {
  * added to @warnings too. */
 json_t *problems_find(const struct diagnosis_input *input, json_t *warnings);
 
+/* Gives each of the @findings of a check the `cause` that it has among @problems, which are those of problems_find().
+ * Returns a new array of the problems that explain one. */
+json_t *findings_group(const struct diagnosis_input *input, const json_t *problems, const json_t *findings);
+
 #endif

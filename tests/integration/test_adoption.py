@@ -63,7 +63,7 @@ def expect_refusal(group, words, *servers, **settings):
 
     path, before = write(group, *servers, **settings), state()
     checked, tried = answer(group, "check", "-f", path), answer(group, "apply", "--dry-run", "-f", path)
-    assert checked.returncode == tried.returncode == 3 and f"error    {words}" in checked.stdout, checked
+    assert checked.returncode == tried.returncode == 3 and f"error: {words}" in checked.stdout, checked
     refused = answer(group, "apply", "-f", path)
     assert refused.returncode == 3 and words in refused.stderr, refused
     assert state() == before

@@ -725,7 +725,7 @@ static void test_check_shows_what_was_found(void **state)
         "{\"reason_code\":\"minor_release_outdated\",\"subject\":\"pg2\",\"message\":\"old minor version\","
         "\"detail\":null,\"hint\":\"apt-get upgrade\","
         "\"level\":\"warning\",\"node\":\"pg2\",\"what\":\"old minor version\","
-        "\"mend\":\"apt-get upgrade\"}");
+        "\"mend\":\"apt-get upgrade\",\"cause\":null}");
     assert_int_equal(world->checked.n_nodes, 3);
     /* What `apply` would refuse is an error here too. */
     expect(world, "operator", "POST /v1/check", "cluster: new\nnodes: [{name: a, host: b}]\n", 200,

@@ -713,13 +713,12 @@ static void test_apply_shows_the_difference_first(void **state)
                                           .what = "no replication role",
                                           .mend = "CREATE ROLE a;\nGRANT b;"};
     pgregent(world, EXIT_REFUSED, "check main");
-    expect_text(run.out.text,
-                "error    pg4: no replication role\n           CREATE ROLE a;\n           GRANT b;\n");
+    expect_text(run.out.text, "error: pg4: no replication role\n  HINT:\n    CREATE ROLE a;\n    GRANT b;\n");
     world->findings[0] = (struct finding){.node = "pg1", .level = FINDING_OK, .what = "wal_level is replica"};
     pgregent(world, EXIT_DONE, "check main");
     assert_string_equal(run.out.text, "cluster main: 1 check passed, 0 warnings, 0 errors\n");
     pgregent(world, EXIT_DONE, "check main --verbose");
-    expect_text(run.out.text, "ok       pg1: wal_level is replica\n");
+    expect_text(run.out.text, "ok: pg1: wal_level is replica\n");
 }
 
 static void test_a_file_at_home_spares_the_options(void **state)

@@ -478,7 +478,9 @@ static void on_rechecked(void *ctx)
     struct exchange *exchange = ctx;
     const struct core *core = find_with_same_frontends(exchange);
     if (core != NULL) {
-        reports_add_findings(&exchange->api->source, core, json_object_get(exchange->report, "findings"));
+        json_t *findings = json_object_get(exchange->report, "findings");
+        reports_add_findings(&exchange->api->source, core, findings);
+        (void)json_object_set_new(exchange->report, "causes", show_causes(exchange->api, core, findings));
     }
     answer_json(exchange, 200, json_incref(exchange->report));
 }

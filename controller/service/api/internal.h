@@ -172,6 +172,8 @@ json_t *show_discarded(const struct api_source *source, const struct core *core,
 
 /* The hooks that this controller has for @event, by their names in the ledger. */
 json_t *hook_names(const struct api_source *source, const char *cluster, enum hook_event event);
+/* As findings_group(), with the problems that `status` has now. */
+json_t *show_causes(struct api *api, const struct core *core, const json_t *findings);
 json_t *show_poolers(const struct api_source *source, const struct core *core);
 
 /* The name of the controller with this Raft id; null where it has left the group. */

@@ -1874,6 +1874,10 @@ components:
       properties:
         cluster: {type: string}
         findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+        causes:
+          type: array
+          items: {$ref: "#/components/schemas/Problem"}
+          description: The problems of the cluster's status that explain a finding.
 
     Finding:
       type: object
@@ -1883,6 +1887,13 @@ components:
         node: {$ref: "#/components/schemas/Text"}
         what: {type: string}
         mend: {type: string, nullable: true, description: How to fix it.}
+        cause:
+          type: object
+          nullable: true
+          description: The element of causes that explains it.
+          properties:
+            reason_code: {$ref: "#/components/schemas/Text"}
+            subject: {$ref: "#/components/schemas/Text"}
         reason_code: {$ref: "#/components/schemas/Text"}
         subject: {$ref: "#/components/schemas/Text"}
         message: {type: string}

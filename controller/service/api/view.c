@@ -217,6 +217,17 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     return cluster;
 }
 
+json_t *show_causes(struct api *api, const struct core *core, const json_t *findings)
+{
+    struct members members;
+    read_members(&api->source, &members);
+    json_t *cluster = show_cluster(api, core, NULL);
+    json_t *causes = findings_group(&(struct diagnosis_input){.core = core, .members = &members},
+                                    json_object_get(cluster, "problems"), findings);
+    json_decref(cluster);
+    return causes;
+}
+
 char *api_describe(struct api *api, const struct core *core)
 {
     json_t *json = show_cluster(api, core, NULL);
