@@ -24,8 +24,19 @@ struct option_use {
 /* Does a command line look as if CLUSTER was left out? */
 enum omission { OMISSION_NONE, OMISSION_IN_QUERY, OMISSION_IN_CHANGE };
 
+/* The groups of --help. */
+enum purpose {
+    PURPOSE_SET_UP,
+    PURPOSE_LOOK,
+    PURPOSE_OPERATE,
+    PURPOSE_CONFIGURE,
+    PURPOSE_BACK_UP,
+    PURPOSE_NR
+};
+
 struct command {
     const char *name; /* "status"; or two words, "node add", which go before "node". NULL ends a table. */
+    enum purpose purpose;
     const char *arguments;
     unsigned least, most;                                  /* How many arguments follow the name. */
     const struct option_use *options;                      /* NULL: only those of all commands. */

@@ -71,6 +71,7 @@ static enum omission omission_in_get(const struct cli *cli)
 
 const struct command operation_commands[] = {
     {.name = "status",
+     .purpose = PURPOSE_LOOK,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = omission_in_status,
@@ -82,6 +83,7 @@ const struct command operation_commands[] = {
          "--wait first follows any failover, rewind, re-clone or change that is under way. It exits with 1 if that\n"
          "fails or stops making progress."},
     {.name = "explain",
+     .purpose = PURPOSE_LOOK,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = query_without_arguments,
@@ -90,14 +92,17 @@ const struct command operation_commands[] = {
      .more =
          "Also shows what each controller observes on each server, and what a forced failover would lose now."},
     {.name = "history",
+     .purpose = PURPOSE_LOOK,
      .arguments = "[CLUSTER] [ID]",
      .most = 2,
      .find_omission = omission_in_history,
      .run = run_history,
      .summary = "list failovers and switchovers",
      .more =
-         "With an ID, shows its cause, the time of each step, the standbys' WAL positions and the hooks."},
+         "Says for each why it happened, how long writes stopped, and whether acknowledged commits were lost.\n"
+         "With an ID, also shows the time of each step, the standbys' WAL positions and the hooks."},
     {.name = "events",
+     .purpose = PURPOSE_LOOK,
      .arguments = "[CLUSTER]",
      .most = 1,
      .options = OPTIONS(USE(FOLLOW)),
@@ -107,6 +112,7 @@ const struct command operation_commands[] = {
          "--follow prints the present state, then each event. If its controller fails, it resumes on another\n"
          "one, and says so if events were missed. With --json, each event is one line."},
     {.name = "ui",
+     .purpose = PURPOSE_LOOK,
      .arguments = "",
      .options = OPTIONS(USE(PORT), USE(NO_BROWSER)),
      .run = run_ui,
@@ -115,6 +121,7 @@ const struct command operation_commands[] = {
              "Prints an address with a secret token, and opens it if the terminal is on a desktop.\n"
              "From another machine, forward the port with ssh -L."},
     {.name = "switchover",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -129,6 +136,7 @@ const struct command operation_commands[] = {
          "--at takes local time unless you give a zone. The switchover is checked when it is due, and dropped if it is\n"
          "refused, over a minute late, or the primary has changed."},
     {.name = "restart",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -138,10 +146,11 @@ const struct command operation_commands[] = {
      .summary = "restart the servers one at a time, in a safe order",
      .more =
          "Shows its plan, and asks for confirmation on a terminal. Standbys go first, unless a limit such as\n"
-         "max_connections falls. The primary is restarted in place, while the poolers hold its clients.\n"
+         "max_connections falls. The primary is restarted in place, while the poolers queue its clients.\n"
          "The leader does the work: if you interrupt the command, run it again to follow the rest.\n"
          "Exits with 1 if a server does not come back. No further server is restarted then."},
     {.name = "config set",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER] [NAME=VALUE...]",
      .most = ARGUMENTS_MAX - 1,
      .find_omission = omission_in_set,
@@ -155,6 +164,7 @@ const struct command operation_commands[] = {
          "The leader does the work: if you interrupt the command, run it again to follow the rest.",
      .takes_any_text = true},
     {.name = "config unset",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER] [NAME...]",
      .most = ARGUMENTS_MAX - 1,
      .find_omission = omission_in_unset,
@@ -166,6 +176,7 @@ const struct command operation_commands[] = {
      .more = "Each server returns to what its own files say. Exits with 3 if something is not declared.",
      .takes_any_text = true},
     {.name = "config get",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER] [NAME...]",
      .most = ARGUMENTS_MAX - 1,
      .find_omission = omission_in_get,
@@ -175,6 +186,7 @@ const struct command operation_commands[] = {
      .more = "With names, prints only their values, one on each line. Exits with 3 if one is not declared.",
      .takes_any_text = true},
     {.name = "config edit",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -186,6 +198,7 @@ const struct command operation_commands[] = {
          "Runs $VISUAL or $EDITOR on what \"pgregent config get\" prints, and then continues like \"config set\".\n"
          "What another operator has changed meanwhile is kept. With -f, the file replaces all that is declared."},
     {.name = "config diff",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = query_without_arguments,
@@ -196,6 +209,7 @@ const struct command operation_commands[] = {
          "Names the nodes that lack the declared version or need a restart, and each parameter or rule in\n"
          "which a candidate differs from the primary. Values that may be secrets are not shown."},
     {.name = "config adopt",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -204,6 +218,7 @@ const struct command operation_commands[] = {
      .summary = "declare the primary's values and rules where the nodes differ",
      .more = "Continues like \"config set\". Says what it leaves out, such as values that may be secrets."},
     {.name = "config history",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = query_without_arguments,
@@ -211,6 +226,7 @@ const struct command operation_commands[] = {
      .summary = "list the latest changes of the declared settings",
      .more = "Shows who changed what and when, and why a change was rolled back."},
     {.name = "stop",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -222,6 +238,7 @@ const struct command operation_commands[] = {
          "Asks for confirmation on a terminal. If you interrupt the command, run it again to follow the rest.\n"
          "Exits with 1 if a server could not be stopped."},
     {.name = "start",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -231,6 +248,7 @@ const struct command operation_commands[] = {
          "Waits until the primary commits, then ends the pause that stop began. An earlier pause is kept.\n"
          "If you interrupt the command, run it again to follow the rest. Exits with 1 if a node is missing."},
     {.name = "failover",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -243,20 +261,24 @@ const struct command operation_commands[] = {
          "nothing. If that is impossible, --accept-data-loss states the possible loss and proceeds.\n"
          "Asks for confirmation on a terminal. With --accept-data-loss, or if the primary is up, a script needs --yes."},
     {.name = "pause",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
      .options = OPTIONS(USE(REASON), USE(FOR)),
      .run = run_pause,
      .summary = "suspend failover and repairs, for maintenance",
-     .more = "pgregent keeps monitoring the servers, but changes nothing on them."},
+     .more = "pgregent keeps monitoring the servers. It does not promote, start or repair one, and leaves\n"
+             "synchronous_standby_names as it is. It still creates and advances replication slots."},
     {.name = "resume",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
      .run = run_resume,
      .summary = "end a pause"},
     {.name = "node",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "rejoin|reclone|fence|unfence|drain [CLUSTER] NODE",
      .least = 2,
      .most = 3,
@@ -270,10 +292,11 @@ const struct command operation_commands[] = {
          "reclone  replace its data with a new base backup\n"
          "fence    keep clients off it\n"
          "unfence  let clients connect again\n"
-         "drain    exclude it from the synchronous set and from promotion\n"
+         "drain    exclude it from the synchronous set and from promotion, and move its readers away\n"
          "\n"
          "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal."},
     {.name = "hooks",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER] [run NAME EVENT | retry NAME]",
      .most = 4,
      .find_omission = omission_in_hooks,
@@ -284,6 +307,7 @@ const struct command operation_commands[] = {
          "run    run a hook for switch, resume, replicas or notify (\"pgregent check\" runs the check hooks)\n"
          "retry  run a failed hook again"},
     {.name = "archive acknowledge",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -293,14 +317,17 @@ const struct command operation_commands[] = {
      .more =
          "Run it after a new base backup, or after closing the gap by hand. Asks for confirmation on a terminal."},
     {.name = "check",
+     .purpose = PURPOSE_LOOK,
      .arguments = "[CLUSTER | -f FILE]",
      .most = 1,
      .find_omission = omission_in_check,
      .options = OPTIONS(USE(FILE), USE(VERBOSE)),
      .run = run_check,
      .summary = "check the prerequisites, and show how to fix what is missing",
-     .more = "Prints the problems and a summary. Exits with 3 if there are errors; warnings do not count."},
+     .more = "Prints the problems by their cause, and a summary.\n"
+             "Exits with 3 if there are errors; warnings do not count."},
     {.name = "apply",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "-f FILE",
      .options = OPTIONS(USE(FILE), USE(DRY_RUN), USE(FORCE), USE(TAKE_OVER), USE(RESTART), USE_RESTART_AT,
                         USE(VERBOSE), USE(WAIT), USE(YES)),
@@ -311,20 +338,14 @@ const struct command operation_commands[] = {
          "A change of the section postgresql is followed to its end, as by \"pgregent config set\".\n"
          "--force and --take-over ask for confirmation on a terminal."},
     {.name = "spec",
+     .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = query_without_arguments,
      .run = run_spec,
      .summary = "print the current specification, in the form that apply reads"},
-    {.name = "forget",
-     .arguments = "[CLUSTER]",
-     .most = 1,
-     .find_omission = change_without_arguments,
-     .options = OPTIONS(USE(RELEASE), USE(YES)),
-     .run = run_forget,
-     .summary = "stop managing a cluster",
-     .more = "The servers keep running. Asks for confirmation on a terminal."},
     {.name = "controller",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "list | add NAME | remove NAME | transfer [NAME]",
      .least = 1,
      .most = 2,
@@ -336,6 +357,7 @@ const struct command operation_commands[] = {
              "remove    remove a controller, whether it runs or not; asks for confirmation on a terminal\n"
              "transfer  make another controller the leader"},
     {.name = "rotate passwords",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
@@ -347,17 +369,5 @@ const struct command operation_commands[] = {
          "gets the passwords when it is back. Asks for confirmation on a terminal.\n"
          "The leader does the work, which continues if you interrupt the command. Exits with 1 if a step waits for\n"
          "over a minute."},
-    {.name = "tls",
-     .arguments = "init DIR",
-     .least = 2,
-     .most = 2,
-     .options = OPTIONS(USE(CONTROLLERS), USE(AGENTS), USE(GROUP)),
-     .run = run_tls,
-     .summary = "create a CA and certificates",
-     .more =
-         "Creates certificates for the controllers, an operator and a viewer. A second run adds those that are missing.\n"
-         "To replace the CA of an existing group, for example after a key was stolen, pass its ID with --group:\n"
-         "its servers accept no other group.",
-     .takes_any_text = true},
     {0},
 };

@@ -32,10 +32,20 @@ static void show_option(struct option_use use)
 
 static void show_overview(void)
 {
-    const struct command *command;
-    (void)printf("Usage: pgregent COMMAND [ARGUMENT...] [OPTION...]\n\nCommands:\n");
-    for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
-        (void)printf("  %-19s  %s\n", command->name, command->summary);
+    static const char *const titles[PURPOSE_NR] = {[PURPOSE_LOOK] = "see the state",
+                                                   [PURPOSE_OPERATE] = "operate the cluster",
+                                                   [PURPOSE_CONFIGURE] = "change settings",
+                                                   [PURPOSE_BACK_UP] = "back up and restore",
+                                                   [PURPOSE_SET_UP] = "set up and remove hosts"};
+    (void)printf("Usage: pgregent COMMAND [ARGUMENT...] [OPTION...]\n");
+    for (enum purpose purpose = 0; purpose < PURPOSE_NR; purpose++) {
+        const struct command *command;
+        (void)printf("\nCommands to %s:\n", titles[purpose]);
+        for (unsigned i = 0; (command = command_at(i)) != NULL; i++) {
+            if (command->purpose == purpose) {
+                (void)printf("  %-19s  %s\n", command->name, command->summary);
+            }
+        }
     }
     (void)printf("\nRun \"pgregent COMMAND --help\" for details.\n\nOptions of all commands:\n");
     for (enum option_id id = 0; id < GLOBAL_OPTIONS; id++) {

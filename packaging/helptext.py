@@ -34,6 +34,7 @@ class Help:
     options: list[Option] = dataclasses.field(default_factory=list)
     commands: list["Help"] = dataclasses.field(default_factory=list)
     summary: str = ""
+    group: str = ""  # The heading under which --help lists the command.
 
     def by_first_word(self) -> list["Help"]:
         """The commands, with "node" and "node add" merged into one."""
@@ -75,8 +76,9 @@ def parse(name: str, text: str) -> Help:
                     result.options[-1].text += " " + line.strip()
                 else:
                     result.paragraphs.append(line)
-        elif re.search("commands:$", heading, re.I):
-            result.commands += [Help(match[1], summary=match[2]) for match in map(COMMAND.match, rest) if match]
+        elif re.search("^commands to |commands:$", heading, re.I):
+            result.commands += [Help(match[1], summary=match[2], group=heading.removesuffix(":"))
+                                for match in map(COMMAND.match, rest) if match]
         elif not re.fullmatch(r'Run "pgregent (help|COMMAND --help)".*', block):
             result.paragraphs.append(block)
     return result
@@ -85,7 +87,8 @@ def parse(name: str, text: str) -> Help:
 def read(program: str) -> Help:
     result = parse(os.path.basename(program), ask(program))
     result.commands = [dataclasses.replace(parse(command.name, ask(program, *command.name.split())),
-                                           summary=command.summary) for command in result.commands]
+                                           summary=command.summary, group=command.group)
+                       for command in result.commands]
     if not result.options:
         raise ValueError(f"{program} --help lists no options")
     return result

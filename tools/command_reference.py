@@ -7,6 +7,7 @@ BUILD is a build directory. --check writes nothing, and fails if the page is out
 """
 import argparse
 import difflib
+import itertools
 import pathlib
 import re
 import sys
@@ -65,9 +66,11 @@ def section(heading: str, program: helptext.Help) -> list[str]:
 
 def page(build: pathlib.Path) -> str:
     cli = helptext.read(str(build / "cli/pgregent"))
-    index = [(f"[{command.name}](#{command.name.replace(' ', '-')})", mark_code(command.summary))
-             for command in cli.commands]
-    blocks = [INTRODUCTION, table(("command", "purpose"), index)]
+    blocks = [INTRODUCTION]
+    for group, commands in itertools.groupby(cli.commands, lambda command: command.group):
+        blocks.append(table((group.lower(), "purpose"), [
+            (f"[{command.name}](#{command.name.replace(' ', '-')})", mark_code(command.summary))
+            for command in commands]))
     blocks += ["## Options of all commands", *options(cli), *map(paragraph, cli.paragraphs), "## pgregent"]
     for command in cli.commands:
         blocks += section(f"### {command.name}", command)

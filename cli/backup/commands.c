@@ -14,6 +14,7 @@ static enum omission in_query(const struct cli *cli)
 
 const struct command backup_commands[] = {
     {.name = "backup setup",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_change,
@@ -29,6 +30,7 @@ const struct command backup_commands[] = {
          "host, shows its plan and asks. Then it turns archiving on, restarts the servers one at a time if they need\n"
          "that, and takes the first backup. Run it again to continue, or to change the options that you name."},
     {.name = "backup now",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_change,
@@ -39,6 +41,7 @@ const struct command backup_commands[] = {
          "It begins with an immediate checkpoint, and copies a standby if it can. The leader does the work, so\n"
          "interrupting the command stops nothing."},
     {.name = "backup list",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_query,
@@ -46,6 +49,7 @@ const struct command backup_commands[] = {
      .summary = "list the backups, and the times to which the cluster can be restored",
      .more = "It reads the repository anew, unless a backup is running or you may only view."},
     {.name = "backup prove",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_change,
@@ -55,6 +59,7 @@ const struct command backup_commands[] = {
          "A standby's host restores it beside its own data, replays the archive up to now, reads every table, and\n"
          "deletes the copy. Exits with 1 if that fails."},
     {.name = "backup off",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_change,
@@ -64,6 +69,7 @@ const struct command backup_commands[] = {
      .more =
          "Restarts the servers one at a time. The repository stays as it is. Asks for confirmation on a terminal."},
     {.name = "restore",
+     .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = in_change,

@@ -2,6 +2,11 @@
 #include "cli/command.h"
 #include "cli/setup/internal.h"
 
+static enum omission change_without_arguments(const struct cli *cli)
+{
+    return cli->n_arguments == 0 ? OMISSION_IN_CHANGE : OMISSION_NONE;
+}
+
 static enum omission change_with_only_node(const struct cli *cli)
 {
     return cli->n_arguments == 1 ? OMISSION_IN_CHANGE : OMISSION_NONE;
@@ -14,6 +19,7 @@ static enum omission change_with_only_node(const struct cli *cli)
 
 const struct command setup_commands[] = {
     {.name = "init",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(NETWORK), USE(CLIENTS), USE(SITE), USE(DURABILITY_SITE),
@@ -27,8 +33,9 @@ const struct command setup_commands[] = {
          "Run it as root where the primary runs, be it new or in use. CLUSTER defaults to main.\n"
          "It creates certificates, roles and pg_hba.conf lines, configures PgBouncer, and starts an agent and a\n"
          "controller. It first shows its plan, including any restart, and asks. To continue after an\n"
-         "interruption, or to add pools for new databases, run it again."},
+         "interruption, run it again."},
     {.name = "join",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "[TOKEN | BUNDLE]",
      .most = 1,
      .options = OPTIONS(USE(NAME), USE(ADDRESS), USE(SITE),
@@ -44,10 +51,11 @@ const struct command setup_commands[] = {
          "see it. A running standby keeps its data, and an unused cluster is moved aside for a copy of the\n"
          "primary. The first three hosts also get a controller and PgBouncer, and so does one that evens out the\n"
          "controllers of the sites. It first shows its plan, and asks.\n"
-         "To continue after an interruption, or to add pools for new databases, run it again without a token.\n"
+         "To continue after an interruption, run it again without a token.\n"
          "After \"pgregent site takeover\", run it with the new token on each other host, which keeps its data.",
      .takes_any_text = true},
     {.name = "leave",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "",
      .options = OPTIONS(USE_AS(FORCE, "even if the cluster may still rely on this host"),
                         USE_AS(DATA_DIR, "the data directory, if /etc/pgregent is gone"),
@@ -60,6 +68,7 @@ const struct command setup_commands[] = {
          "primary leaves last, and keeps serving its clients. It first shows its plan, and asks. To continue\n"
          "after an interruption, run it again. Afterwards \"pgregent init\" or \"pgregent join\" works again."},
     {.name = "invite",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "",
      .options =
          OPTIONS(USE(EXPIRES), USE(REVOKE), USE(BUNDLE), USE_AS(NAME, "with --bundle: the new host's name"),
@@ -71,6 +80,7 @@ const struct command setup_commands[] = {
          "hosts, on port 7434, until it expires or is replaced. A token or a bundle gives full access to the\n"
          "cluster and its data."},
     {.name = "container",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "",
      .run = run_container,
      .summary = "set up and start this container; the image runs this by itself",
@@ -80,6 +90,7 @@ const struct command setup_commands[] = {
          "port 7434, and ends only on an error. Exit code 2 means that the variables or the volume are wrong.",
      .skips_settings = true},
     {.name = "site takeover",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .options = OPTIONS(USE_AS(ACCEPT_DATA_LOSS, "take over even if acknowledged commits may be lost"),
@@ -92,6 +103,7 @@ const struct command setup_commands[] = {
          "fails over, and prints a token for \"pgregent join\" on all other hosts. It first says whether commits may\n"
          "be lost, shows its plan, and asks. To continue after an interruption, run it again."},
     {.name = "rotate certificates",
+     .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .options = OPTIONS(USE_AS(SERVE, "renew what is due or left; the unit pgregent-rotation runs this"),
@@ -105,6 +117,7 @@ const struct command setup_commands[] = {
          "It also works if all have expired. That host does the same by itself, five years before they end.",
      .skips_settings = true},
     {.name = "node add",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "[CLUSTER] NODE",
      .least = 1,
      .most = 2,
@@ -117,6 +130,7 @@ const struct command setup_commands[] = {
          "For a standby that was set up by hand or removed earlier. On a new host, run \"pgregent join\" instead.\n"
          "The rest of the specification stays as it is, even if another operator applies one meanwhile."},
     {.name = "node remove",
+     .purpose = PURPOSE_SET_UP,
      .arguments = "[CLUSTER] NODE",
      .least = 1,
      .most = 2,
@@ -130,5 +144,27 @@ const struct command setup_commands[] = {
      .more =
          "Also removes the frontend and the controller of the same name, and revokes that host's certificates.\n"
          "The host may be down, and its data is not touched. Asks for confirmation on a terminal."},
+    {.name = "forget",
+     .purpose = PURPOSE_SET_UP,
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = change_without_arguments,
+     .options = OPTIONS(USE(RELEASE), USE(YES)),
+     .run = run_forget,
+     .summary = "stop managing a cluster",
+     .more = "The servers keep running. Asks for confirmation on a terminal."},
+    {.name = "tls",
+     .purpose = PURPOSE_SET_UP,
+     .arguments = "init DIR",
+     .least = 2,
+     .most = 2,
+     .options = OPTIONS(USE(CONTROLLERS), USE(AGENTS), USE(GROUP)),
+     .run = run_tls,
+     .summary = "create a CA and certificates",
+     .more =
+         "Creates certificates for the controllers, an operator and a viewer. A second run adds those that are missing.\n"
+         "To replace the CA of an existing group, for example after a key was stolen, pass its ID with --group:\n"
+         "its servers accept no other group.",
+     .takes_any_text = true},
     {0},
 };
