@@ -157,8 +157,9 @@ static bool is_listed(const json_t *cluster, const json_t *object)
     const struct problem wanted = problem_decode(json_object_get(object, "problem"));
     JSON_EACH (item, json_object_get(cluster, "problems")) {
         const struct problem listed = problem_decode(item);
-        if (*wanted.code != '\0' && strcmp(listed.code, wanted.code) == 0 &&
-            strcmp(listed.subject, wanted.subject) == 0) {
+        if ((*wanted.code != '\0' && strcmp(listed.code, wanted.code) == 0 &&
+             strcmp(listed.subject, wanted.subject) == 0) ||
+            (*wanted.hint != '\0' && strcmp(listed.hint, wanted.hint) == 0)) {
             return true;
         }
     }
