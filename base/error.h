@@ -21,7 +21,7 @@
     X(UNKNOWN, "outcome unknown")                                                                            \
     X(REFUSED, "refused: unsafe or a precondition is missing")                                               \
     X(NOT_FOUND, "not found")                                                                                \
-    X(DEPOSED, "a newer leader has taken over")                                                              \
+    X(DEPOSED, "a newer leader was elected")                                                                 \
     X(NOT_LISTENING, "nobody listens at the address")                                                        \
     X(CLOSED, "connection closed by the peer")
 

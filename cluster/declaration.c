@@ -143,7 +143,7 @@ static int refuse_secret(struct error *err, const char *subject, const char *wha
     return error_report(
         err, ERR_REFUSED,
         PROBLEM(.code = "setting_secret", .subject = subject,
-                .message = PHRASE("%s cannot be declared, because it holds a password or a key", what),
+                .message = PHRASE("%s cannot be declared, because it contains a password or a key", what),
                 .detail = "Declared settings are stored in the Raft log, and every viewer can read them.",
                 .hint = PHRASE("Put it into %s on each node.", file)));
 }

@@ -164,7 +164,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Standby {{ $labels.node }} of {{ $labels.cluster }} is over a minute behind
-          description: Look for slow storage or network, and for queries that hold up replay.
+          description: Look for slow storage or network, and for queries that block replay.
 
       - alert: PgregentArchiveGap
         expr: max by (job, cluster) (pgregent_archive_gap_files and on (job, instance) pgregent_leader == 1) > 0

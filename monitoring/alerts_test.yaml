@@ -350,7 +350,7 @@ tests:
           - exp_labels: {severity: warning, job: pgregent, cluster: main, node: pg2}
             exp_annotations:
               summary: Standby pg2 of main is over a minute behind
-              description: Look for slow storage or network, and for queries that hold up replay.
+              description: Look for slow storage or network, and for queries that block replay.
 
   - name: PgregentArchiveGap
     interval: 1m

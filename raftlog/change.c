@@ -130,7 +130,7 @@ int change_transfer(struct change *change, struct consensus *consensus, uint32_t
     if (state.leader && id == 0) { /* To libraft that would be an error like a broken log. */
         return error_report(err, ERR_REFUSED,
                             PROBLEM(.code = "no_successor",
-                                    .message = "no other controller can take over now",
+                                    .message = "no other controller can become the leader now",
                                     .hint = "See \"pgregent controller list\"."));
     }
     if (state.leader && id == state.leader_id) {
@@ -160,7 +160,7 @@ static bool transfer_has_ended(const struct change *change, const struct consens
         if (!state->transferring) {
             (void)error_report(ret_error, ERR_TIMEOUT,
                                PROBLEM(.code = "no_successor",
-                                       .message = "the other controller did not take over in time",
+                                       .message = "the other controller did not become the leader in time",
                                        .hint = "Check that it is running."));
         }
         return !state->transferring;

@@ -182,7 +182,7 @@ static void check_space(struct raftlog *r, const struct consensus_state *now)
     if (low && now->leader && !now->transferring && successor != 0 && r->changing == NULL) {
         log_warning(
             "raft.low_space",
-            "free_bytes=%llu successor_id=%u msg=\"the file system of data_dir is nearly full, so another controller takes over as leader; free some space\"",
+            "free_bytes=%llu successor_id=%u msg=\"the file system of data_dir is nearly full, so another controller becomes the leader; free some space\"",
             (unsigned long long)free_bytes, successor);
         (void)consensus_transfer(r->consensus, successor);
     }

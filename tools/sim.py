@@ -26,7 +26,7 @@ SAYING = re.compile(r"^ *\S+: +\d+: +[^\n]*(?:refuse|give_up\w*|because|\w*_bloc
                     re.MULTILINE | re.DOTALL)
 # What nobody in the simulated world asks for. All but the first, which cannot be, is in tests/unit/test_core*.c.
 UNASKED = {"unknown request", "nothing to run again: no hook of this name has a failed run on record",
-           "not run again: a pause hook would hold the clients, and only a switchover ",
+           "not run again: a pause hook would queue the clients, and only a switchover ",
            "--skip-hook is not supported by every controller",
            "a failover or switchover is in progress, and a release would leave nodes ", "no standby is up"}
 KEPT, GUARDS = ROOT / "tests/sim/schedules", ROOT / "tests/sim/conditions"

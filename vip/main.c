@@ -33,7 +33,7 @@ enum {
 static const char usage[] = "usage: pgregent-vip [--config FILE] [--before-pooler-stop]\n"
                             "\n"
                             "  --config FILE          default: /etc/pgregent/" VIP_FILE_NAME "\n"
-                            "  --before-pooler-stop   for PgBouncer's unit: hold its new connections back\n"
+                            "  --before-pooler-stop   for PgBouncer's unit: delay its new connections\n"
                             "  --version              print the version\n"
                             "  --help                 print this text\n";
 
@@ -55,7 +55,7 @@ static void set_obstacle(const char *obstacle)
 {
     if (*obstacle != '\0' && strcmp(obstacle, holder.answer.obstacle) != 0) {
         log_warning("vip.failed",
-                    "address=%s reason_code=vip_unavailable msg=\"cannot hold the virtual address: %s\"",
+                    "address=%s reason_code=vip_unavailable msg=\"cannot have the virtual address: %s\"",
                     config.address.text, obstacle);
     }
     (void)text_format(holder.answer.obstacle, sizeof holder.answer.obstacle, "%s", obstacle);
@@ -109,7 +109,7 @@ static bool apply_filter(uint64_t now)
     if (has_failed && !holder.answer.is_unfiltered) {
         log_warning("vip.failed",
                     "address=%s reason_code=vip_unfiltered hint=\"Install nftables.\" "
-                    "msg=\"cannot hold new connections back, because nft is missing or fails\"",
+                    "msg=\"cannot delay new connections, because nft is missing or fails\"",
                     config.address.text);
     }
     holder.answer.is_unfiltered = has_failed;

@@ -25,7 +25,7 @@ struct vip_request {
 struct vip_answer {
     bool holds;
     bool is_outside;                /* This host is not in the address's subnet. */
-    bool is_unfiltered;             /* It cannot hold new connections back. */
+    bool is_unfiltered;             /* It cannot delay new connections. */
     bool is_pooler_stopped;         /* Lately, and on purpose. */
     bool is_drained[VIP_PORTS_NR];  /* No login there has to be waited for. */
     char obstacle[VIP_REASON_SIZE]; /* Why it cannot hold the address; empty: it can. */

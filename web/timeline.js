@@ -34,20 +34,22 @@ function mayHaveLost(it) {
  * @type {{name: string, result: (it: Recovery) => Child}[]}
  */
 const PHASES = [
-  { name: "Freeze", result: (it) => [it.arithmetic && h("p", it.arithmetic), frozenPositions(it)] },
-  {
-    name: "Choose",
-    result: (it) => `${it.new_primary} ${mayHaveLost(it) ? "was chosen" : "holds every acknowledged commit"}`,
-  },
-  { name: "Prepare", result: (it) => `${it.new_primary} has its synchronous_standby_names` },
-  {
-    name: "Promote",
-    result: (it) => (it.rolled_back || !it.switch_lsn || it.restart
-      ? `${it.new_primary} runs as the primary on timeline ${it.timeline}`
-      : [`${it.new_primary} began timeline ${it.timeline} at `, h("span.lsn", it.switch_lsn)]),
-  },
-  { name: "Reattach", result: (it) => `${it.new_primary} accepts commits` },
-  { name: "Redirect", result: redirections },
+    {name : "Freeze", result : (it) => [it.arithmetic && h("p", it.arithmetic), frozenPositions(it)]},
+    {
+        name : "Choose",
+        result : (it) =>
+            `${it.new_primary} ${mayHaveLost(it) ? "was chosen" : "has every acknowledged commit"}`,
+    },
+    {name : "Prepare", result : (it) => `${it.new_primary} has its synchronous_standby_names`},
+    {
+        name : "Promote",
+        result : (it) =>
+            (it.rolled_back || !it.switch_lsn || it.restart
+                 ? `${it.new_primary} runs as the primary on timeline ${it.timeline}`
+                 : [ `${it.new_primary} began timeline ${it.timeline} at `, h("span.lsn", it.switch_lsn) ]),
+    },
+    {name : "Reattach", result : (it) => `${it.new_primary} accepts commits`},
+    {name : "Redirect", result : redirections},
 ];
 
 /** @param {Recovery} it */

@@ -84,11 +84,12 @@ static void disconnect(const json_t *peers)
                       ? (int)json_array_size(eviction.commands)
                       : pooler_sockets_abort(pooler_find_process(&eviction.agent->config), is_among, peers);
     if (n > 0) {
-        log_warning("pools.evicted", "count=%d msg=\"disconnecting clients whose login no longer holds\"", n);
+        log_warning("pools.evicted", "count=%d msg=\"disconnecting clients whose login is no longer valid\"",
+                    n);
     } else if (n < 0) {
         log_warning("pooler.failed",
                     "reason_code=pooler_unguarded message=\"%s\" hint=\"Restart PgBouncer to end them.\" "
-                    "msg=\"cannot disconnect clients whose login no longer holds\"",
+                    "msg=\"cannot disconnect clients whose login is no longer valid\"",
                     strerror(-n));
     }
     send_next(NULL, NULL);

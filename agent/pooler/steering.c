@@ -391,9 +391,9 @@ static void hold(struct request *request)
 {
     const uint32_t seconds = read_seconds(request, "PGBOUNCER_HOLD_SECONDS", HOLD_S);
     if (seconds > 0 && begin_pause(request, NULL, seconds * UINT64_C(1000))) {
-        answer(request, 0, PHRASE("holding clients for up to %" PRIu32 " s", seconds));
+        answer(request, 0, PHRASE("queueing clients for up to %" PRIu32 " s", seconds));
     } else {
-        decline(request, "it cannot hold the clients");
+        decline(request, "it cannot queue the clients");
     }
 }
 

@@ -122,7 +122,7 @@ static void take_lock(struct job *job, bool waits)
             (void)kill(holder, SIGUSR1);
         }
         if (copy == RUNNING_COPY_WANTED && !job->has_awaited_clone) {
-            job_say(job, "taking over the clone that is already running");
+            job_say(job, "following the clone that is already running");
             job->has_awaited_clone = true;
         }
         job_wait_attended(job, job->has_awaited_clone ? 100 : 10, "an earlier operation did not finish");

@@ -138,7 +138,7 @@ void verb_check(struct job *job)
                                        config->command[0])));
     }
     if (!journal_has_server(job)) {
-        job_warn(job, PROBLEM(.code = "needs_clone", .message = TEXT("%s holds no server", job->data),
+        job_warn(job, PROBLEM(.code = "needs_clone", .message = TEXT("%s contains no server", job->data),
                               .hint = "It is being repaired, or needs \"pgregent node reclone\"."));
         return;
     }

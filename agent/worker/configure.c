@@ -354,12 +354,12 @@ __attribute__((noreturn)) static void refuse_rolled_back(struct job *job, const 
 {
     unsigned long long version = json_count_at(job->arguments, "version");
     add_status(job);
-    job_refuse(job,
-               PROBLEM(.code = SETTINGS_ROLLED_BACK,
-                       .message = trial_has(trial, "cause") && json_count_at(trial, "failed") == version
-                                      ? TEXT("version %llu of the settings was rolled back: %s", version,
-                                             json_text_at(trial, "reason"))
-                                      : TEXT("the files do not hold version %llu of the settings", version)));
+    job_refuse(job, PROBLEM(.code = SETTINGS_ROLLED_BACK,
+                            .message = trial_has(trial, "cause") && json_count_at(trial, "failed") == version
+                                           ? TEXT("version %llu of the settings was rolled back: %s", version,
+                                                  json_text_at(trial, "reason"))
+                                           : TEXT("the files do not contain version %llu of the settings",
+                                                  version)));
 }
 
 static void try(struct job *job)

@@ -103,7 +103,7 @@ void verb_unblock(struct job *job)
     for (size_t i = 0; i < json_array_size(sessions); i++) {
         const pid_t pid = find_process(job, json_array_get(sessions, i), postmaster.pid);
         if (pid != 0 && kill(pid, SIGTERM) == 0) {
-            job_say(job, "ended session %d, which held up replay", pid);
+            job_say(job, "ended session %d, which blocked replay", pid);
         }
     }
     const pid_t startup = find_process(job, json_object_get(job->arguments, "startup"), postmaster.pid);

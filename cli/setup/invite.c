@@ -232,7 +232,7 @@ static int write_bundle(struct cli *cli, const struct setup *setup, uint64_t lif
         say("wrote %s for %s; it expires at %s\n", path, name, format_time(bundle.expires_s));
         say_hint(
             stdout,
-            "Copy it there, run \"pgregent join FILE\", and delete both copies: it holds keys and passwords.");
+            "Copy it there, run \"pgregent join FILE\", and delete both copies: it contains keys and passwords.");
     }
     return rv;
 }

@@ -147,7 +147,7 @@ static void warn_of_host(struct setup *setup)
         plan_warn(
             setup,
             PROBLEM(.code = "vip_unavailable",
-                    .message = text_printf("This host cannot hold the virtual address: %s.", why.message),
+                    .message = text_printf("This host cannot have the virtual address: %s.", why.message),
                     .detail = "While it has the primary, another host's PgBouncer serves the address."));
         return;
     }

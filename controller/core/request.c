@@ -746,7 +746,7 @@ static bool propose_hook_again(struct core *core, struct commands *out, const st
         return give_up(
             core, out,
             PROBLEM(.code = "request_invalid", .subject = request->text,
-                    .message = "not run again: a pause hook would hold the clients, and only a switchover "
+                    .message = "not run again: a pause hook would queue the clients, and only a switchover "
                                "releases them"));
     }
     if (event == HOOK_NOTIFY) {

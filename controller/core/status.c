@@ -165,7 +165,7 @@ static bool would_fail_over(const struct core *core, nodeset unusable, nodeset *
         {damaged, .code = "settings_damaged", "the configuration files of ",
          " have an error, so a failover could not change settings", "See pg_file_settings there."},
         {put_back, .code = "node_restored", "",
-         " may not hold what it has acknowledged, as after a restore from a backup",
+         " may lack commits that it has acknowledged, as after a restore from a backup",
          "Let it catch up, or run \"pgregent node reclone\"."},
         {stale, .code = "stamp_stale", "pgregent.stamp on ",
          " is older than the timeline, so a failover would distrust the WAL there",
@@ -296,7 +296,7 @@ uint64_t core_loss_bound(const struct core *core, uint32_t wanted, char *ret_tex
     }
     char from[LSN_TEXT_SIZE], to[LSN_TEXT_SIZE], names[TEXT_SIZE / 2], candidates[TEXT_SIZE / 4];
     if (heirs == 0) {
-        (void)snprintf(ret_text, size, "everything: no standby is up that could take over");
+        (void)snprintf(ret_text, size, "everything: no standby is up that could be promoted");
         return primary == NULL ? 0 : kept;
     }
     if (primary == NULL) {

@@ -59,7 +59,7 @@ static bool pause_frontends(struct core *core, struct commands *out)
         return recovery_again(core, out, true, why);
     }
     return wait_because(core, .code = "awaiting_hooks", .subject = view_name(core, recovery->old_primary),
-                        .message = "waiting for the pause hooks to hold the clients");
+                        .message = "waiting for the pause hooks to queue the clients");
 }
 
 static bool halt_old_primary(struct core *core, struct commands *out)

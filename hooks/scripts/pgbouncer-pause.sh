@@ -199,7 +199,7 @@ hold() {
     [[ -z ${PGREGENT_FAILOVER:-} ]] || refuse_late_pause
     read_databases
     take_lease $((seconds * 1000)) watch_hold
-    echo "holding clients for up to $seconds s"
+    echo "queueing clients for up to $seconds s"
 }
 
 # A stalled leader may send a pause after another one has finished the recovery. No resume would follow.

@@ -85,7 +85,7 @@ int container_choose(const struct container *container, json_t *answers, json_t 
     }
     if (*missing != '\0') {
         return wait_for(text_printf("this volume is empty, and these peers are missing: %s", missing),
-                        "They may hold the data. A new cluster is founded only if all peers are empty.",
+                        "They may have the data. A new cluster is founded only if all peers are empty.",
                         "Start them, with the same variables and secret.", err);
     }
     return container_is_first(container)

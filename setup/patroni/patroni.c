@@ -232,7 +232,7 @@ static int require_consent(json_t *at_risk, const char *given, struct error *err
     return error_report(
         err, ERR_REFUSED,
         PROBLEM(.code = "patroni_protection_lost",
-                .message = text_printf("these keys of Patroni cannot be taken over: %s", list + 1),
+                .message = text_printf("these keys of Patroni cannot be translated: %s", list + 1),
                 .detail = detail + 1,
                 .hint = text_printf("To go on without them, pass --leave-out '%s%s'. See docs/patroni.md.",
                                     given == NULL ? "" : given, given == NULL ? list + 1 : list)));
@@ -345,7 +345,7 @@ void patroni_plan(struct setup *setup)
     const char *const parts[][2] = {
         {"left_out", "Leave out these keys of Patroni"},
         {"at_risk", "GIVE UP these protections of Patroni, as --leave-out says"},
-        {"translated", text_printf("Take over Patroni's keys, from %s", json_text_at(saved, "origin"))},
+        {"translated", text_printf("Translate Patroni's keys, from %s", json_text_at(saved, "origin"))},
     };
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++) {
         const char *list = list_keys(json_object_get(saved, parts[i][0]));

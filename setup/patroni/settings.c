@@ -19,7 +19,7 @@ static void leave_out(json_t *left_out, const char *what, const char *why)
 static const char *explain_refusal(const struct error *err)
 {
     if (strcmp(err->reason_code, "setting_secret") == 0) {
-        return "holds a secret";
+        return "contains a secret";
     }
     return err->code == ERR_REFUSED ? "cannot be declared" : "is malformed";
 }
@@ -44,7 +44,7 @@ static void take(json_t *parameters, const char *name, const char *text, bool is
     struct error err;
     const char *why = declaration_check_parameter(name, text, is_for_node, &err) != ERR_OK
                           ? explain_refusal(&err)
-                      : ends_with(name, "_command") ? "a command may hold a secret"
+                      : ends_with(name, "_command") ? "a command may contain a secret"
                       : json_object_size(parameters) == DECLARATION_PARAMETERS_MAX ? "too many are declared"
                                                                                    : NULL;
     if (why != NULL) {

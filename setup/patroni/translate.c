@@ -352,7 +352,7 @@ void translate_slot(const struct patroni_key *key)
     if (!uses_slots(key)) {
         left_out(key, NO_EFFECT);
     } else if (is_logical && !key->facts->is_founder) {
-        left_out(key, "nothing advances Patroni's copy of this slot here, so DROP it: it holds back VACUUM");
+        left_out(key, "nothing advances Patroni's copy of this slot here, so DROP it: it delays VACUUM");
     } else if (is_logical && json_object_get(key->facts->failover_slots, key->name) == NULL) {
         patroni_decide(key, PATRONI_AT_RISK,
                        "a logical slot is lost in a failover, unless it is a failover slot of PostgreSQL 17");

@@ -208,7 +208,7 @@ static void tune_slot_sync(struct setup *setup, struct session *session)
         plan_warn(setup,
                   PROBLEM(.code = "standby_feedback_needed",
                           .message = "Logical slots survive a failover only with hot_standby_feedback = on.",
-                          .detail = "A long query on a standby then holds back VACUUM on the primary."));
+                          .detail = "A long query on a standby then delays VACUUM on the primary."));
     }
     set(setup, "hot_standby_feedback", "on");
     set(setup, "sync_replication_slots", "on");

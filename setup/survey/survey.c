@@ -409,7 +409,7 @@ static int survey_running_joiner(struct setup *setup, struct error *err)
         setup->host.fate = DATA_UNUSED;
         tune_clone(setup, &session);
     } else if (!is_related) {
-        session.code = refuse_data(setup, "holds the data of another cluster", "", err);
+        session.code = refuse_data(setup, "has the data of another cluster", "", err);
     } else if (path_exists(LEFT_DIR) &&
                session_holds(&session, "pg_is_in_recovery() AND current_setting('primary_conninfo') = ''")) {
         setup->host.fate = DATA_REPLACED; /* As `leave` has left it. */
@@ -453,7 +453,7 @@ static int survey_data(struct setup *setup, struct error *err)
     } else if (server_is_running(setup)) {
         rv = survey_running_joiner(setup, err);
     } else {
-        rv = refuse_data(setup, "holds data, and its server is not running",
+        rv = refuse_data(setup, "has data, and its server is not running",
                          "Start it, so that pgregent can look at it. ", err);
     }
     if (rv == ERR_OK && !server_is_running(setup) && network_is_open("127.0.0.1", host->port)) {

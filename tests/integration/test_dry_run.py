@@ -139,7 +139,7 @@ def test_backups_and_dumps(site):
         assert not site.problems("backup")
     with session(primary, "SELECT 1", application_name="pgBackRest [backup]"):
         site.expect("backup", primary, "pgBackRest")
-    for server, cause in (primary, "shutdown"), (other, "holds up WAL replay"):
+    for server, cause in (primary, "shutdown"), (other, "blocks WAL replay"):
         with stalled(server, "pg_dump", "postgres"):
             site.expect("dump", server, cause, options=to_target)
 

@@ -46,7 +46,7 @@ def test_standby_that_cannot_be_reconfigured_is_left_out_also_by_the_next_leader
         refusal = group.run("switchover", CLUSTER, "--to", "pg3", "--dry-run")
         assert refusal.returncode == 3 and "postgresql.auto.conf.tmp" in refusal.stderr
         wait_synchronous(group, pg2)
-        assert any("pg3 would hold up a failover" in problem for problem in problems(group))
+        assert any("pg3 would delay a failover" in problem for problem in problems(group))
         with impairments.unwritable_settings(pg2):
             wait_for(lambda: "its settings cannot be changed" in group.status()["failover_ready"]["reason"],
                      "the cluster is not ready", every=0.2)
@@ -111,7 +111,7 @@ def test_agents_end_a_superusers_session_that_holds_up_the_freeze(lab, servers):
         pg1.host.kill()
         expect_successor(group, writer, pg2)
         bystander.cursor().execute("SELECT 1")
-    assert "which held up replay" in group.agents["pg2"].log
+    assert "which blocked replay" in group.agents["pg2"].log
     group.stop()
 
 

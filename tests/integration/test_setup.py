@@ -171,7 +171,7 @@ def join_by_bundle(db1, db3, token):
     db3.path("/root/db3.json").write_text(json.dumps({**json.loads(bundle), "expires": 1}))
     assert "has expired" in db3.run("pgregent join db3.json --yes", expect=3)
     db3.path("/root/db3.json").write_text(bundle)
-    assert "holds the data of another cluster" in db3.run("pgregent join db3.json --yes", expect=3)
+    assert "has the data of another cluster" in db3.run("pgregent join db3.json --yes", expect=3)
     table = db3.value("SELECT pg_relation_filepath('precious')")
     kill_at(db3, CLONE_POINTS, "pgregent join db3.json --replace-data")
     db3.run(SLOW_CONTROLLER)

@@ -126,7 +126,7 @@ def test_a_switchover_and_a_failover_need_no_script(site):
     assert site.verdict().sound
     assert script_logins(site) == logins
     for machine in site.machines:
-        assert "holding clients" in machine.run("journalctl -q -u pgregentd")
+        assert "queueing clients" in machine.run("journalctl -q -u pgregentd")
         assert not paused(machine) and setting(machine, "server_login_retry") != "0"
         assert setting(machine, "log_connections") == "1"
 

@@ -119,7 +119,7 @@ static void test_r14_the_price_names_lost_candidates_and_who_was_not_heard(void 
     again();
     w->servers[PG1] = (struct server){.position = {1, 0x100}, .follows = NO_NODE};
     (void)chosen_within(w, 100);
-    expect_price_end(w, NO_NODE, "everything: no standby is up that could take over");
+    expect_price_end(w, NO_NODE, "everything: no standby is up that could be promoted");
     is_standby(w, PG3, 1, 0x100);
     pass(w, 100);
     expect_price_end(

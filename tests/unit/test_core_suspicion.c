@@ -351,7 +351,7 @@ static void test_status_knows_of_a_standby_that_was_put_back_and_of_a_recovery(v
     assert_true(core_failover_ready(&w->core, why, sizeof why)); /* It gets what it lacks. */
     w->servers[PG3].follows = NO_NODE;
     pass(w, 100);
-    expect_not_ready(w, "pg3 may not hold what it has acknowledged");
+    expect_not_ready(w, "pg3 may lack commits that it has acknowledged");
     w->servers[PG3].position.lsn = 0x5000;
     pass(w, 100);
     assert_true(core_failover_ready(&w->core, why, sizeof why));

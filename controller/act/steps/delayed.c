@@ -223,7 +223,7 @@ void run_follow_delayed(struct action *action, int step)
         if (must_avoid_archive(action)) { /* The core repeats a command that timed out. */
             action_fail(
                 action, ERR_TIMEOUT,
-                "it is a delayed standby and connects to %s once it has replayed the WAL that it holds; "
+                "it is a delayed standby and connects to %s once it has replayed the WAL that it has; "
                 "its restore_command is off until then",
                 upstream_name(action));
         } else {

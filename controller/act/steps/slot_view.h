@@ -26,7 +26,7 @@ struct slot {
     bool is_temporary;
     bool is_invalid;        /* PostgreSQL has given it up. */
     bool is_synced;         /* On a standby, only slot synchronization can change or drop it. */
-    bool has_xmin;          /* It holds back VACUUM. */
+    bool has_xmin;          /* It delays VACUUM. */
     uint64_t lsn;           /* restart_lsn; 0: it retains no WAL. */
     uint64_t confirmed_lsn; /* Of a logical slot. */
     uint32_t decoder;       /* A hash of its database and plugin; 0 for a physical slot. */

@@ -186,7 +186,7 @@ static void run_attempt(struct action *action, int step)
             write_previous(action, AWAIT);
         } else if (now_ms(action) - action->since >= RESTART_MS) {
             action->count = 0; /* The old receiver may stay. */
-            action_fail(action, ERR_REFUSED, "its replay is held up, so it could not try the new settings");
+            action_fail(action, ERR_REFUSED, "its replay is blocked, so it could not try the new settings");
         } else {
             action_wait(action, POLL_MS, LOOK, "its WAL receiver does not restart");
         }
@@ -210,7 +210,7 @@ static void run_attempt(struct action *action, int step)
     case CHECKED:
         if (strcmp(action_text(action, 0, 0), action->rollout->trial) != 0) {
             action->count = 0;
-            action_fail(action, ERR_REFUSED, "its configuration was reloaded during the trial; try again");
+            action_fail(action, ERR_REFUSED, "its configuration was reloaded during the test; try again");
         } else {
             action_call(action, run_confirm, DONE);
         }
@@ -349,7 +349,7 @@ void run_keep(struct action *action, int step)
     case START: action_call(action, run_examine, EXAMINED); return;
     case EXAMINED:
         if (it->wanted[0] == '\0') {
-            action_fail(action, ERR_REFUSED, "it stopped streaming after the trial; try again");
+            action_fail(action, ERR_REFUSED, "it stopped streaming after the test; try again");
         } else if (strcmp(it->wanted, it->previous) == 0) {
             action_return(action);
         } else {

@@ -167,7 +167,7 @@ void slots_judge(struct action *action)
             record->nodes[i].spec.replicate_from[0] != '\0') {
             finding_set_fix(
                 finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "slot_sync_on_cascade"), i,
-                            "a cascading standby cannot synchronize slots, so its copies would hold back"
+                            "a cascading standby cannot synchronize slots, so its copies would delay"
                             " VACUUM for good"),
                 "Set sync_replication_slots = off on this node and reload.");
         }

@@ -92,7 +92,7 @@ static void move_primary(struct contact *contact, const struct core *core)
     } else if (last->id != stop->recovery_id && last->rolled_back && !last->restarts) {
         answer(contact, "the switchover was rolled back: %s", last->again);
     } else if (core_switchover_candidate(core, 0) == NO_NODE) {
-        answer(contact, "no standby can take over");
+        answer(contact, "no standby can be promoted");
     } else if (stop->n_refusals >= REFUSALS_MAX) {
         answer(contact, "the switchover was refused: %s", stop->refusal);
     } else {

@@ -17,7 +17,8 @@ static void report_progress(const struct contact *contact, struct reconciler_rep
     report_gauge(report, "pgregent_repair_bytes", "Bytes that the running rewind or clone has copied.",
                  json_pack("{s:s}", "node", contact->name),
                  (double)json_count_at(contact->progress, "bytes"));
-    report_gauge(report, "pgregent_repair_total_bytes", "Bytes that it has to copy; 0 if that is not known.",
+    report_gauge(report, "pgregent_repair_total_bytes",
+                 "Bytes that the node's repair has to copy; 0 if that is not known.",
                  json_pack("{s:s}", "node", contact->name),
                  (double)json_count_at(contact->progress, "total_bytes"));
 }

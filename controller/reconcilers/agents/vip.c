@@ -65,7 +65,7 @@ static void report_node(const struct contact *contact, const char *address, bool
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = REASON_VIP_UNAVAILABLE, .subject = name,
-                    .message = PHRASE("%s cannot hold the virtual address: %s", name, vip->reason),
+                    .message = PHRASE("%s cannot have the virtual address: %s", name, vip->reason),
                     .hint = "Run \"systemctl status pgregent-vip\" on its host."));
     }
     if (*vip->rival != '\0') {
@@ -81,7 +81,7 @@ static void report_node(const struct contact *contact, const char *address, bool
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = "vip_unfiltered", .subject = name,
-                    .message = PHRASE("%s cannot hold back new connections to the virtual address", name),
+                    .message = PHRASE("%s cannot delay new connections to the virtual address", name),
                     .detail = "Some fail in a switchover, and PostgreSQL's port can lead to a standby.",
                     .hint = "Install nftables on its host, or see \"journalctl -u pgregent-vip\"."));
     }
@@ -100,11 +100,11 @@ static const char *explain(const struct contact *primary)
 static void report_place(const struct watch *watch, const char *address, struct reconciler_report *report)
 {
     const struct contact *primary = &watch->contacts[watch->vip_primary];
-    const char *why = PHRASE("The primary %s does not hold it, because %s.", primary->name, explain(primary));
+    const char *why = PHRASE("The primary %s does not have it, because %s.", primary->name, explain(primary));
     if (watch->vip_holders == 0) {
         problem_list_add(report->problems, REPORT_ERROR, NULL,
                          PROBLEM(.code = REASON_VIP_UNHELD, .subject = primary->name,
-                                 .message = PHRASE("no host reports holding the virtual address %s", address),
+                                 .message = PHRASE("no host reports having the virtual address %s", address),
                                  .detail = why,
                                  .hint = "Correct that, or switch over to a host in the address's subnet."));
     }
@@ -117,7 +117,7 @@ static void report_place(const struct watch *watch, const char *address, struct 
                             PHRASE("the virtual address %s is on the standby %s", address, contact->name),
                         .detail = PHRASE(
                             "%s Clients of PgBouncer can write, but PostgreSQL's port does not answer.",
-                            is_holder(primary) ? "The primary holds it too." : why),
+                            is_holder(primary) ? "The primary has it too." : why),
                         .hint =
                             PHRASE("Correct that, or run \"pgregent switchover --to %s\".", contact->name)));
         }
@@ -132,7 +132,7 @@ void vip_report(const struct watch *watch, uint64_t now_ms, struct reconciler_re
     }
     for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
         if (*contact->name != '\0' && contact->has_answered) {
-            report_gauge(report, "pgregent_vip_held", "1 if the node's host holds the virtual address.",
+            report_gauge(report, "pgregent_vip_held", "1 if the node's host has the virtual address.",
                          json_pack("{s:s}", "node", contact->name), is_holder(contact));
             report_node(contact, address, now_ms - contact->news.vip.since_ms >= MOVE_MS, report);
         }

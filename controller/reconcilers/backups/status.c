@@ -7,7 +7,7 @@
 #include "base/timestamp.h"
 #include "controller/reconcilers/backups/internal.h"
 
-#define STALE_HELP "1: there is no usable backup, or it is older than twice the interval."
+#define STALE_HELP "1: there is no usable backup, or it is older than twice the interval and 10 minutes."
 
 enum { GRACE_MS = 10 * MINUTE_MS };
 
@@ -200,8 +200,8 @@ static void report_policy(const struct backups *backups, const struct core *core
     report_gauge(report, "pgregent_restorable_from_timestamp_seconds",
                  "The earliest time to which the cluster can be restored; 0: none.", NULL,
                  (double)from_ms / 1000);
-    report_gauge(report, "pgregent_restorable_until_timestamp_seconds", "The latest such time.", NULL,
-                 (double)until_ms / 1000);
+    report_gauge(report, "pgregent_restorable_until_timestamp_seconds",
+                 "The latest time to which the cluster can be restored.", NULL, (double)until_ms / 1000);
     report_gauge(report, "pgregent_backup_timestamp_seconds",
                  "When the newest usable backup ended; 0: there is none.", NULL, (double)newest_ms / 1000);
     report_gauge(report, "pgregent_backup_proven_timestamp_seconds",

@@ -76,7 +76,7 @@ static void declare(struct adoption *adoption, const char *name, const struct pa
                    apart, apart));
     } else if (wanted->is_secret) {
         leave_out(adoption, name, NULL,
-                  "It may hold a secret. If it does not, declare it with \"pgregent config set\".");
+                  "It may contain a secret. If it does not, declare it with \"pgregent config set\".");
     } else if (!is_utf8(wanted->configured)) {
         leave_out(adoption, name, NULL, NOT_UTF8);
     } else if (declaration_check_parameter(name, wanted->configured, false, &err) != ERR_OK) {
@@ -130,7 +130,7 @@ static const char *find_obstacle(enum rule_file file, const struct access_rule *
     static const struct allowance by_default;
     const char *word;
     if (*rule->options != '\0') {
-        return "It has options, which may hold a secret. Copy it by hand, or use \"pgregent config edit\".";
+        return "It has options, which may contain a secret. Copy it by hand, or use \"pgregent config edit\".";
     }
     if (file == FILE_HBA && !permits_hba_rule(&by_default, rule->text, &word)) {
         return "Its method needs settings.allow in each agent.yaml. Then use \"pgregent config edit\".";

@@ -113,7 +113,7 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
     if (core->leads && ret_fitness->is_impaired && !was_impaired) {
         log_warning("node.impaired",
                     "cluster=%s node=%s reason_code=" REASON_STANDBY_IMPAIRED
-                    " msg=\"%s would hold up a failover: %s\"",
+                    " msg=\"%s would delay a failover: %s\"",
                     core->cluster, standby->name, standby->name, ret_fitness->obstacle);
     } else if (core->leads && !ret_fitness->is_impaired && was_impaired) {
         log_info("node.sound", "cluster=%s node=%s msg=\"%s is no longer impaired\"", core->cluster,

@@ -38,13 +38,13 @@ static void report_impaired(const struct fitness *fitness, const char *name, con
                          PROBLEM(.code = "standby_on_probation", .subject = name, .message = message));
         return;
     }
-    (void)snprintf(message, sizeof message, "%s would hold up a failover: %s", name, fitness->obstacle);
+    (void)snprintf(message, sizeof message, "%s would delay a failover: %s", name, fitness->obstacle);
     problem_list_add(report->problems, REPORT_WARNING, name,
                      PROBLEM(.code = REASON_STANDBY_IMPAIRED, .subject = name, .message = message,
                              .detail = consequence,
                              .hint = fitness->cannot_freeze
                                          ? "Fix that. Its PostgreSQL log or \"pgregent check\" may say more."
-                                         : "End what holds up its replay, or let it catch up."));
+                                         : "End what blocks its replay, or let it catch up."));
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)
@@ -57,7 +57,7 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
     const bool is_awaited =
         !status.synchronous && (record_sync_pool(&core->record, core->record.primary) & NODE_BIT(slot)) != 0;
     report_node_member(report, spec->name, "impaired", json_boolean(is_impaired));
-    report_gauge(report, "pgregent_node_impaired", "1 if the standby lacks data or would hold up a failover.",
+    report_gauge(report, "pgregent_node_impaired", "1 if the standby lacks data or would delay a failover.",
                  json_pack("{s:s}", "node", spec->name), is_impaired);
     if (status.verdict == VERDICT_UP && status.latest != NULL &&
         status.latest->observation.missing_data[0] != '\0') {

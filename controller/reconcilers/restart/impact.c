@@ -74,8 +74,8 @@ static void add_dump(json_t *problems, const char *node, enum fate fate, const s
 {
     static const char *const causes[] = {
         [FATE_DEMOTED] = "by its shutdown",
-        [FATE_PROMOTED] = "if it holds up WAL replay, or runs through the read endpoint",
-        [FATE_FROZEN] = "if it holds up WAL replay",
+        [FATE_PROMOTED] = "if it blocks WAL replay, or runs through the read endpoint",
+        [FATE_FROZEN] = "if it blocks WAL replay",
         [FATE_RESTARTED] = "by its shutdown, or would keep it from being restarted",
     };
     char detail[LINE_SIZE];
@@ -219,7 +219,7 @@ void impact_of_impairment(json_t *problems, const char *node, const char *obstac
     add(problems,
         (struct impact){
             "impaired", node,
-            "A switchover ends the queries that hold up replay. The standby follows the new primary only "
+            "A switchover ends the queries that block replay. The standby follows the new primary only "
             "when it has replayed its WAL and its settings can be changed.",
             "Fix that first.", false, .code = REASON_STANDBY_IMPAIRED},
         "standby %s is impaired: %s", node, obstacle);

@@ -374,7 +374,7 @@ static void tick_stopping_standby(const struct turn *turn)
     } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
         enter(turn, RESTART_STARTING);
     } else {
-        run(turn, run_restart_standby, LONG_PATIENCE_MS, true, "it stops and starts");
+        run(turn, run_restart_standby, LONG_PATIENCE_MS, true, "the server is stopping and starting");
     }
 }
 
@@ -481,7 +481,7 @@ static void tick_returning(const struct turn *turn)
     if (is_primary_step(turn) && record_is_unsettled(record)) {
         turn->runner->since_ms = core->now_ms; /* The core has its own deadlines. */
         turn->rolling->returned_ms = uv_now(turn->host->loop);
-        wait_for(turn, PATIENCE_MS, "it stops and starts");
+        wait_for(turn, PATIENCE_MS, "the server is stopping and starting");
     } else if (is_primary_step(turn) && record->primary != turn->node) {
         fail(turn, "%s did not come back, so %s is the primary now. The PostgreSQL log of %s has the cause",
              turn->step->node, record->nodes[record->primary].spec.name, turn->step->node);

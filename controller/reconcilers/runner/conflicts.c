@@ -89,8 +89,10 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
     case RECOVERY:
         return (obstacle == RECOVERY ? record_is_recovering(record) : record_is_unsettled(record)) &&
                because(.code = REASON_RECOVERY_RUNNING,
-                       .message = PHRASE("%s %" PRIu64 " has not finished", recovery_title(&record->recovery),
-                                         record->recovery.id),
+                       .message = record->recovery.restarts
+                                      ? "the restart of the primary has not finished"
+                                      : PHRASE("%s %" PRIu64 " has not finished",
+                                               recovery_title(&record->recovery), record->recovery.id),
                        .hint = PHRASE("Follow it with \"pgregent status %s --wait\".", cluster));
     case RESTART:
         return record->restart.phase != RESTART_NONE &&

@@ -261,7 +261,7 @@ static void report_standby(const struct slots_world *world, uint32_t node, struc
         problem_list_add(
             report->problems, REPORT_WARNING, name_of(world, node),
             PROBLEM(.code = "slot_sync_stopped", .subject = name_of(world, node), .message = message,
-                    .detail = "Its copies retain WAL there, and hold back VACUUM of the primary's catalogs.",
+                    .detail = "Its copies retain WAL there, and delay VACUUM of the primary's catalogs.",
                     .hint = "See its PostgreSQL log, and run \"pgregent check\"."));
     }
 }

@@ -1148,7 +1148,7 @@ components:
         upstream: {type: string, nullable: true, description: The node that it streams from.}
         lag_seconds: {type: number, nullable: true, description: How far its replay is behind. Null on the primary.}
         readable: {type: boolean, description: The frontends send it readers.}
-        impaired: {type: boolean, description: 'It lacks data, or would hold up a failover.'}
+        impaired: {type: boolean, description: 'It lacks data, or would delay a failover.'}
         settings_version:
           type: integer
           nullable: true

@@ -96,7 +96,7 @@ def test_check_warns_of_what_would_hold_up_a_candidate_and_of_a_wrong_name(serve
         pg3.start()
         return {finding["what"] for finding in leader.check() if finding["node"] == "pg3"}
 
-    hold_up = "max_standby_streaming_delay is -1 on a candidate, so a query can hold up replay indefinitely"
+    hold_up = "max_standby_streaming_delay is -1 on a candidate, so a query can block replay indefinitely"
     name = "cluster_name differs from the name of the node"
     assert warnings(max_standby_streaming_delay=-1, cluster_name="pg1") >= {hold_up, name}
     leader.record["nodes"][PG3]["spec"]["promote"] = "never"

@@ -226,7 +226,7 @@ static void test_parameters_beyond_the_limit_are_named_and_a_standby_keeps_its_o
     assert_int_equal(json_object_size(json_object_get(declared, "parameters")), 128);
     assert_string_equal(
         keep_memory(json_dumps(left_out, 0)),
-        "[\"archive_command (a command may hold a secret)\", \"a.p127 (too many are declared)\"]");
+        "[\"archive_command (a command may contain a secret)\", \"a.p127 (too many are declared)\"]");
     (void)json_object_set_new(source.settings, "work_mem", json_string("1MB"));
     assert_true(json_equal(patroni_select_overrides(&source, declared, left_out), parse("work_mem: 1MB")));
 }
