@@ -134,3 +134,16 @@ def test_lost_host(site, browser):
     assert "running" not in browser.wait_text("[data-node=db1]", "rejoin waiting")
     browser.wait_text("#readiness.warning", "Partly")
     assert "3 of 3" not in browser.wait_text("#controllers", "no report")
+    assert browser.count("#poolers tbody tr") == 3
+    browser.wait_text("#history", "frontend:db1: unconfirmed")
+
+    db2 = site.machines[1]
+    checked = db2.run("pgregent check", expect=3)
+    assert re.findall(r"^(?:error|warning): (.*)", checked, re.MULTILINE) == ["the host of db1 is down or cut off"], checked
+    assert "listen_addresses" not in checked
+    explained = db2.run("pgregent explain")
+    assert "db1 can be repaired only when its host answers again" in explained
+    assert not re.search(r"^db1 +db\d +up", explained, re.MULTILINE)
+    assert re.search(r"writes stopped: at most [\d.]+ s\n  acknowledged commits lost: none", db2.run("pgregent history"))
+    for command in "history 1", "hooks", "events":
+        assert re.search(r"frontend:db1 +switch .*unconfirmed", db2.run(f"pgregent {command}")), command
