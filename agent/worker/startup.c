@@ -102,10 +102,10 @@ enum start_outcome server_diagnose(struct job *job, struct kept_problem *ret_rea
                          "logging_collector=off", "-c", "lc_messages=C"));
     if (postmaster_read(job->data, &postmaster) && strcmp(postmaster.status, "stopping") != 0) {
         server_stop_fast(job, DIAGNOSIS_SHUTDOWN_MS);
-        job_try_later(job,
-                      PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
-                              .message = TEXT("PostgreSQL%s%s failed to start once; trying again",
-                                              *job->config->service ? " as " : "", job->config->service)));
+        job_try_later(job, PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
+                                   .message = TEXT(
+                                       "PostgreSQL%s%s failed to start, but a test start has succeeded since",
+                                       *job->config->service ? " as " : "", job->config->service)));
     }
     const char *path = TEXT("%s/server.log", job->config->state_dir);
     const char *log = last_lines(file_tail(path, text, sizeof text), 20);

@@ -36,6 +36,7 @@ bool problem_find_host(const struct diagnosis_input *input, const json_t *elemen
     const struct record *record = &input->core->record;
     const struct problem problem = problem_decode(element);
     const char *node = json_text_at(element, "node"), *at = strchr(problem.subject, '@');
+    node = strcmp(problem.code, "direct_route_failed") == 0 ? problem.subject : node;
     /* The agents' check is one hook, and each of its lines begins with a node. */
     char named[NAME_SIZE] = "";
     if (*node == '\0' && sscanf(problem.message, "hook agent: %40[^:]:", named) == 1) {

@@ -128,9 +128,9 @@ static void judge_commits(const struct diagnosis_input *input, const struct site
     struct problem why = problem_borrow(&outlook.why);
     char after[UNITS_TEXT_SIZE], detail[PHRASE_SIZE];
     if (outlook.commits == COMMITS_DEGRADED && !is_undisturbed) {
-        why.detail =
-            text_format(detail, sizeof detail, "They would first wait for %s (durability.degrade_after).",
-                        duration_format(core->record.settings.degrade_after_ms, after, sizeof after));
+        why.detail = text_format(
+            detail, sizeof detail, "They would first wait for at most %s (durability.degrade_after).",
+            duration_format(core->record.settings.degrade_after_ms, after, sizeof after));
     }
     problem_keep(&ret->why, why);
 }

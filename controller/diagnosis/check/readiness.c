@@ -269,7 +269,9 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
     if (settings->commit_site == COMMIT_SITE_OTHER) {
         left = count_remote(&core->record, candidates, synchronous);
     }
-    if (readiness->is_ready && left < settings->acks) {
+    struct node_status primary;
+    core_node_status(core, core->record.primary, &primary); /* Only it can say who streams. */
+    if (readiness->is_ready && left < settings->acks && primary.verdict == VERDICT_UP) {
         warn(
             readiness, core->cluster, "",
             PROBLEM(.code = REASON_NO_SPARE_STANDBY,
