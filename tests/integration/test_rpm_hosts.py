@@ -16,7 +16,7 @@ from lab.writer import check
 
 pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600), pytest.mark.needs("portable", "postgres-16")]
 
-OLD = "16"  # test_guides.py says why.
+OLD = "16"  # test_major_upgrade_guide.py says why.
 PAGE = section("install.md", "RPM hosts")
 CREATE_APP = f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app"
 # It ends only once the test allows that, and notes which process has begun and which has ended.
