@@ -6,9 +6,9 @@ import pytest
 
 from lab import packages
 from lab.controllers import ROOT
-from lab.guides import adapt, blocks, section
+from lab.guides import adapt, blocks, check_output, outputs, section
 from lab.hosts import Lab
-from lab.installation import NEWEST, PASSWORD, POOLED_DSN, TOKEN, Installation, ask
+from lab.installation import NEWEST, PASSWORD, POOLED_DSN, TOKEN, Installation, ask, commands
 from lab.machines import Machine
 from lab.rpm_machines import RpmMachine
 from lab.waits import wait_for
@@ -48,9 +48,10 @@ def pooler_user(machine: Machine) -> str:
 
 
 def test_three_hosts(lab: Lab) -> None:
+    assert {command for _, command in commands(PAGE)} == set("".join(blocks("install.md", "RPM hosts")).splitlines())
     site = install(lab)
     db1, db2, db3 = site.machines
-    assert "can fail over now: yes" in site.last_output
+    check_output(*outputs("install.md", "RPM hosts"), site.last_output)
     wait_for(lambda: " 0 warnings" in db1.run("pgregent check main"), "check has nothing to say", every=1)
     assert "nothing to do" in db3.run("pgregent join --yes")
     for machine in site.machines:
@@ -89,7 +90,7 @@ def test_three_hosts(lab: Lab) -> None:
     assert site.wait_healthy(can_fail_over=True) is db1
     assert db3.value("SHOW max_connections") == 120
 
-    db3.run(*blocks("install.md", "Move a data directory"))
+    db3.run(*blocks("reference/packages.md", "Move a data directory"))
     assert db3.value("SHOW hba_file") == "/pgdata/data/pg_hba.conf"
     site.wait_healthy(can_fail_over=True)
     db1.run("pgregent node reclone db3 --yes --wait")
@@ -163,7 +164,7 @@ def test_major_upgrade(lab: Lab) -> None:
     variables, = blocks("major-upgrade.md", "Before you begin")
     variables = adapt(variables, {"OLD=15 NEW=18": f"OLD={OLD} NEW={NEWEST}"})
     _, release, pause, _, _, resume, analyze, _, _, apply, _ = blocks("major-upgrade.md", "Steps")
-    packaged, create, convert, copy, drop = blocks("major-upgrade.md", "On RPM hosts")
+    packaged, create, convert, copy, drop = blocks("reference/major-upgrade.md", "On RPM hosts")
 
     def paste(block: str, *machines: Machine) -> str:
         return "".join(machine.run(variables + block) for machine in machines or site.machines)

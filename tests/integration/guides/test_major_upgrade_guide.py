@@ -21,11 +21,7 @@ OLD = "16"
 
 
 def repair(heading):
-    return blocks("repair.md", heading)
-
-
-def upgrade(heading):
-    return blocks("major-upgrade.md", heading)
+    return blocks("reference/repair.md", heading)
 
 
 class Upgrade:
@@ -36,9 +32,10 @@ class Upgrade:
             subprocess.run([ROOT / "tools/postgres", OLD], check=True)
         self.site = Installation(lab, version=OLD, next_version=NEWEST)
         self.client = self.site.client()
-        self.paste = shell(adapt(*upgrade("Before you begin"), {"OLD=15 NEW=18": f"OLD={OLD} NEW={NEWEST}"}))
+        variables, = blocks("major-upgrade.md", "Before you begin")
+        self.paste = shell(adapt(variables, {"OLD=15 NEW=18": f"OLD={OLD} NEW={NEWEST}"}))
         (_install, self.release, self.pause, self.convert, self.start, self.resume, self.analyze, self.prepare,
-         self.copy, self.apply, self.drop) = upgrade("Steps")  # The lab has mounted the new release instead.
+         self.copy, self.apply, self.drop) = blocks("major-upgrade.md", "Steps")  # The lab has mounted the new release.
         if packages.is_installed(OLD):  # Then pg_upgradecluster misses the new release's packages.
             self.convert = adapt(self.convert, {"pg_upgradecluster": "pg_upgradecluster --force-packages"})
 
@@ -46,7 +43,7 @@ class Upgrade:
         for machine in self.site.machines:
             self.paste(machine, block)
 
-    def hold_clients(self):
+    def queue_clients(self):
         """Returns when that was."""
         self.paste(self.site.machines[0], self.release)
         self.everywhere(self.pause)
@@ -64,7 +61,7 @@ def test_major_upgrade(lab, moves):
         switch_over(site, machine)
     began = time.monotonic()
 
-    paused = guide.hold_clients()
+    paused = guide.queue_clients()
     assert "Success" in paste(db1, guide.convert)
     assert f"Manage PostgreSQL {NEWEST}" in paste(db1, guide.start)
     guide.everywhere(guide.resume)
@@ -118,7 +115,7 @@ def test_backups_go_on_after_a_major_upgrade(lab):
     for machine in site.machines:
         repository.attach(machine)
     db1.run(f"pgregent backup setup --repo {repository.url} --prove-every 0 --yes")
-    guide.hold_clients()
+    guide.queue_clients()
     paste(db1, guide.convert)
     paste(db1, "cp -a /etc/postgresql/$OLD/main/pgregent.conf /etc/postgresql/$NEW/main/")
     paste(db1, guide.start)
@@ -142,10 +139,10 @@ def test_going_back_from_a_major_upgrade(lab):
     guide = Upgrade(lab)
     site, client, paste = guide.site, guide.client, guide.paste
     db1, db2, db3 = site.machines
-    readopt, retire, return_agent = upgrade("Going back")
+    readopt, retire, return_agent = blocks("major-upgrade.md", "Going back")
 
     db1.sql("CREATE TABLE obstacle (kind regproc)")  # pg_upgrade refuses that type.
-    guide.hold_clients()
+    guide.queue_clients()
     assert "Starting old cluster again" in db1.run(f"OLD={OLD} NEW={NEWEST}\n{guide.convert}", expect=1)
     guide.everywhere(guide.resume)
     paste(db1, readopt)
@@ -154,7 +151,7 @@ def test_going_back_from_a_major_upgrade(lab):
     assert not client.failures()
 
     db1.sql("DROP TABLE obstacle")
-    paused = guide.hold_clients()
+    paused = guide.queue_clients()
     paste(db1, guide.convert)
     paste(db1, guide.start)
     guide.everywhere(guide.resume)
@@ -167,7 +164,7 @@ def test_going_back_from_a_major_upgrade(lab):
     db3.sql(f"ALTER SYSTEM SET primary_conninfo = $${conninfo}$$; SELECT pg_reload_conf()")
     for machine in site.machines:  # The reload fails where the agent has closed PgBouncer.
         machine.run(blocks("without-pgregent.md", "Fail over by hand")[-1], expect=None)
-    paste_old = shell(adapt(*repair("Shell variables"), {"10.0.0.11": db2.address, NEWEST: OLD}))
+    paste_old = shell(adapt(*repair("Shell variables"), {"10.0.0.11": db2.address, "15": OLD}))
     _, aside, copy, *_ = repair("Copy the primary")
     paste_old(db1, aside + copy)
     assert f"Manage PostgreSQL {OLD}" in paste(db1, return_agent)
