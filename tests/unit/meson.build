@@ -81,6 +81,7 @@ test('command_reference', find_program('../../tools/command_reference.py'),
   timeout: 240)
 test('layers', find_program('test_layers.py'), suite: 'unit')
 test('reason_codes', find_program('test_reason_codes.py'), suite: 'unit', timeout: 240)
+test('reference', find_program('test_reference.py'), suite: 'unit', timeout: 240)
 test('wording', find_program('test_wording.py'), suite: 'unit', timeout: 240)
 test('ansible_decide', find_program('test_ansible_decide.py'), suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')

@@ -24,7 +24,8 @@ class ReasonCodes(unittest.TestCase):
     maxDiff = None
 
     def test_the_reference_has_one_row_for_each_code(self):
-        rows = re.findall(r"^\| `(\w+)` \|.*\| .+ \|$", (ROOT / "docs/reference/problems.md").read_text(), re.MULTILINE)
+        page = (ROOT / "docs/reference/problems.md").read_text()
+        rows = re.findall(r"^\| \[?`(\w+)`\S* \|.*\| .+ \|$", page, re.MULTILINE)
         codes = {code for text in read_sources().values() for code in find_codes(text)}
         self.assertIn("no_leader", codes)
         self.assertEqual({"without a row": sorted(codes - set(rows)),

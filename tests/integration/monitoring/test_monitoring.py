@@ -313,8 +313,13 @@ def test_metrics_are_well_formed_and_documented(watched):
     assert set(re.findall(r"pgregent_\w+", (ROOT / "monitoring/alerts.yaml").read_text())) - set(names) == {
         "pgregent_site_loss_survived",  # This group has neither sites nor backups.
         "pgregent_backup_stale", "pgregent_backup_unproven", "pgregent_backup_failing"}
-    page = (ROOT / "docs/monitoring.md").read_text()
-    assert [name for name in names if f"`{name.removeprefix('pgregent_')}`" not in page] == []
+    page = (ROOT / "docs/reference/metrics.md").read_text()
+    rows = {name: (kind, set(re.findall(r"\w+", labels)))
+            for name, kind, labels in re.findall(r"^\| `(pgregent_\w+)` \| (\w+) \| ([^|]*)\|", page, re.MULTILINE)}
+    for name, kind in re.findall(r"^# TYPE (\S+) (\w+)", text, re.MULTILINE):
+        assert kind == rows[name][0], name
+        for labels in re.findall(rf"^{name}(?:_count)?(\{{.*\}})? ", text, re.MULTILINE):
+            assert set(re.findall(r'(\w+)="', labels)) == rows[name][1], name
 
 
 def test_every_query_of_the_dashboard_gives_data(watched):

@@ -36,9 +36,9 @@ def check_metrics(prometheus, backups):
                        ("backup_proven", backups["proven"]["time"])):
         seconds = datetime.datetime.fromisoformat(time).timestamp()
         prometheus.wait_result(f"abs(pgregent_{name}_timestamp_seconds - {seconds}) < 1")
-    page = (ROOT / "docs/monitoring.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     names = prometheus.ask("label/__name__/values", **{"match[]": '{__name__=~"pgregent_(backup|restorable).*"}'})
-    assert len(names) == 7 and all(f"`{name.removeprefix('pgregent_')}`" in page for name in names)
+    assert len(names) == 7 and all(f"`{name}`" in page for name in names)
     panels = json.loads((ROOT / "monitoring/dashboard.json").read_text())["panels"]
     queries = [target["expr"] for panel in panels if "backups" in panel["title"].lower() for target in panel["targets"]]
     assert len(queries) == len(names)
