@@ -94,7 +94,7 @@ def coverage(lines):
 def list_failures(lines):
     def item(line):
         reason = textwrap.shorten("".join(line["reasons"][:1]), REASON_WIDTH, placeholder=" …")
-        return textwrap.fill(f"- {line['campaign']}, seed {line['seed']}, is {line['verdict']}: {reason}", 110,
+        return textwrap.fill(f"- A run of {line['campaign']} is {line['verdict']}: {reason}", 110,
                              subsequent_indent="  ") + "\n"
 
     return "".join(map(item, lines))
