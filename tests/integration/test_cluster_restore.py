@@ -1,13 +1,17 @@
-"""`pgregent backup` and `pgregent restore` on a real installation with S3, from the first backup to a lost site."""
+"""`pgregent backup` and `pgregent restore` on a real installation with S3, from the first backup to a lost site.
+The commands are those of docs/restore.md."""
 import pytest
 
-from lab.backups import AS_POSTGRES, REFUSED, BackedUp, now, read_ledger
+from lab.backups import REFUSED, BackedUp, now, read_ledger
+from lab.guides import adapt, blocks, check_output, outputs
 from lab.installation import TOKEN, ask
 from lab.machines import Machine, wait_until_healthy
 from lab.repositories import S3
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.needs("s3"), pytest.mark.timeout(600)]
+
+TARGET = "'2027-01-31 14:05:00+01'"
 
 
 def check_keys_stay_with_the_agents(site):
@@ -17,6 +21,39 @@ def check_keys_stay_with_the_agents(site):
         places = f"/root/journal /root/status /var/log /var/lib/pgregent /etc/pgregent {machine.etc}"
         assert machine.run(f"{search} {places}", expect=1) == ""
         assert set(machine.run(f"{search} /var/lib/pgregent-agent | xargs stat -c %a").split()) == {"600"}
+
+
+def check_shown(site, shown, printed):
+    """The guide has the copy on db3."""
+    check_output(adapt(shown, {"db3": site.status()["restore"]["node"]}), printed)
+
+
+def fetch_orders(site, target):
+    """From a copy as of @target into the cluster, while a client writes."""
+    start, dump, load, remove = blocks("restore.md", "Get data from the past")
+    client = site.client()
+    printed = site.asked.run(adapt(start, {TARGET: str(target)}))
+    check_shown(site, *outputs("restore.md", "Get data from the past"), printed)
+    copy = site.json("restore")
+    host, primary = site[copy["node"]], site.wait_healthy()
+    assert read_ledger(host, copy["port"]) == target.ids
+    host.run(dump)
+    primary.path("/root/orders.sql").write_text(host.path("/root/orders.sql").read_text())
+    primary.run(load)
+    site.asked.run(remove)
+    assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
+    client.wait_write()
+    assert client.failures() == []
+
+
+def read_old_data(site, machine, path):
+    """The ledger from before a restore. Its server keeps running."""
+    start, = blocks("restore.md", "Read the old data")
+    start = adapt(start, {"/var/lib/postgresql/18/main.pgregent/before-restore-7": path, "/18/": f"/{site.version}/"})
+    printed = machine.run(start, typed="SELECT 'old ' || count(*) FROM ledger")
+    ids = read_ledger(machine, 15442)
+    assert f"old {len(ids)}" in printed
+    return ids
 
 
 def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_before(lab):
@@ -30,25 +67,24 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     # The first commit after the target is the DROP's, so recovery has taken its lock by then.
     target = site.take_moment()
     ask(site.application, site.dsn, "DROP TABLE orders")
-    site.client()
-    copy = site.json(f"restore --to {target} --beside")
-    host = site[copy["node"]]
-    dump = host.run(f"{AS_POSTGRES} {host.bin}/pg_dump -h {copy['socket_dir']} -p {copy['port']} -t orders app")
-    assert dump.count("\norder ") == 100 and read_ledger(host, copy["port"]) == target.ids
+    fetch_orders(site, target)
+    ask(site.application, site.dsn, "DROP TABLE orders")
     abandoned = site.take_moment()
     assert abandoned.ids > target.ids
 
+    make_copy, confirm = blocks("restore.md", "Restore the cluster")
+    shown_copy, shown_end = outputs("restore.md", "Restore the cluster")
     site.client()
-    assert "The cluster is unchanged" in site.cli(f"restore --to {target}")
+    check_shown(site, shown_copy, site.asked.run(adapt(make_copy, {TARGET: str(target)})))
     old_primary, last, confirmed = site.wait_healthy(), site.take_moment(), now()
-    site.cli("restore --confirm")
+    check_shown(site, shown_end, site.asked.run(confirm))
     site.check_restored(target)
     assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
     site.check_routes()
     site.wait_backup_after(confirmed)
     kept = site.kept()
     assert set(kept) == {"db1", "db2", "db3"}
-    assert site.read_kept(old_primary, *kept[old_primary.name]) == last.ids
+    assert read_old_data(site, old_primary, *kept[old_primary.name]) == last.ids
     site.fail_over()
     restored = site.take_moment()
 
@@ -57,12 +93,16 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     assert ask(site.application, site.pooled_dsn, "SELECT to_regclass('orders')") is None
     former = site.status()["restore"]["former_timeline"]
     assert f"from timeline {former} " in site.cli("history")
-    assert "To undo this restore" in site.cli(f"restore --to latest --timeline {former} --yes")
+    undo, = blocks("restore.md", "Undo the restore")
+    site.asked.run(adapt(undo, {"--timeline 3": f"--timeline {former}"}))
+    assert "To undo this restore" in site.asked.run(confirm)
     site.check_restored(restored)
     named = site.problems()["restore_data_kept"]["detail"]
     assert any(f"{node}, in {paths[-1]}." in named for node, paths in site.kept().items())
     assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
-    site.release()
+    release, = blocks("restore.md", "Delete the old data")
+    site.asked.run(release, typed="y\n")
+    site.check_released()
     check_keys_stay_with_the_agents(site)
 
 
@@ -77,11 +117,14 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     site.replace_hosts()
     site.attach()
 
-    command, began = f"restore {site.repo()} --to latest --yes", now()
-    output = site.cli(command, expect=REFUSED)
+    command, = blocks("restore.md", "Restore on new hosts")
+    command = adapt(command, {"--repo s3://acme-backups/main --repo-config /root/repository.conf": site.repo()})
+    began = now()
+    output = site.asked.run(adapt(command, {" --force": ""}), expect=REFUSED)
     assert "another cluster" in output and "--force" in output
     assert site.status()["restore"] is None
-    site.cli(f"{command} --force")
+    site.asked.run(command)
+    site.cli("restore --confirm")
     site.check_restored(last)
     site.check_routes()
     site.wait_backup_after(began)

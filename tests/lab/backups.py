@@ -178,6 +178,9 @@ class BackedUp(Installation):
 
     def release(self):
         self.cli("restore --release --yes")
+        self.check_released()
+
+    def check_released(self):
         self.wait_status(lambda status: not status["kept_data"], "the kept data is deleted")
         for machine in self.machines:
             directory = machine.path(f"{machine.data}.pgregent")
