@@ -18,8 +18,8 @@ from lab.waits import wait_for
 TESTS = {
     "read the specification or the history": "test_api_gives_nothing_without_a_certificate",
     "change anything there": "test_api_gives_nothing_without_a_certificate",
-    "keep operators or controllers out by holding connections": "test_strangers_hold_no_port",
-    "stop a failover with a session's name or the controllers' lock":
+    "keep operators or controllers out by occupying connections": "test_strangers_hold_no_port",
+    "stop a failover by naming its session like a controller's, or by taking the controllers' advisory lock":
         "test_an_ordinary_role_stops_no_failover_rejoin_or_switchover",
     "escape a revocation": "test_renewal_without_a_leader_escapes_no_revocation",
     "send a Raft message": "test_strangers_cost_one_connection_and_nothing_else",
@@ -43,7 +43,8 @@ TESTS = {
         "test_revoked_certificate_ends_open_streams_and_opens_no_new_one",
     "pass PgBouncer": "test_privileged_roles_do_not_pass_pgbouncer",
     "declare a setting that names a program, a path or a library outside PostgreSQL's own directory, or a rule that "
-    "admits a client without proof of identity, unless [agent.yaml](agent.md#what-a-controller-may-declare) permits it":
+    "admits a client without proof of identity, unless [agent.yaml](settings.md#settings-that-need-permission) "
+    "permits it":
         "test_agent_refuses_or_undoes_a_bad_change",
     "lose an acknowledged commit": "test_r11_lost_primary_is_replaced_and_comes_back_as_a_standby",
 }
