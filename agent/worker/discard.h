@@ -1,4 +1,4 @@
-/* Keeps and reports what a rewind or clone is about to discard (docs/operations.md).
+/* Keeps and reports what a rewind or clone is about to discard (docs/reference/outages.md).
  *
  * A failure to do so goes into the report, and the repair continues. Under `rejoin.on_loss: hold`, the first two
  * functions may end the job with AGENT_HELD. Every step can be repeated until the node's files are replaced. */

@@ -1,4 +1,4 @@
-/* `rejoin.on_loss: hold` (docs/operations.md). The node's agent finds the commits, and answers a repair with
+/* `rejoin.on_loss: hold` (docs/reference/outages.md). The node's agent finds the commits, and answers a repair with
  * AGENT_HELD. The core only stops asking until an operator has released the node. Pure, like the rest of it. */
 #ifndef CORE_HOLD_H
 #define CORE_HOLD_H
