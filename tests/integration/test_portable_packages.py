@@ -32,7 +32,7 @@ UBUNTU = {
     "24.04": {"adduser": "3.137", "libc6": "2.39", "libcap2": "1:2.66", "libcurl4t64": "8.5.0", "libpq5": "16.2",
               "libssl3t64": "3.0.13", "libyaml-0-2": "0.2.5", "zlib1g": "1:1.3"}}
 PRIVATE = "/usr/lib/pgregent/lib"
-UNPACK, REMOVE = guides.blocks("install.md", "The tarball")
+UNPACK, REMOVE = guides.blocks("reference/packages.md", "The tarball")
 
 WITHOUT_DEBIANS_LIBRARIES = "rm /usr/lib/*/lib{websockets,uv.so,jansson.so}*\n"
 # A controller answers over HTTPS. That takes every library, and the plugin of libwebsockets.
