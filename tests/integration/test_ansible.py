@@ -11,7 +11,7 @@ from lab import packages, postgres
 from lab.client import Client
 from lab.control_node import ControlNode, changes
 from lab.controllers import ROOT
-from lab.guides import adapt, blocks
+from lab.guides import adapt, blocks, fenced
 from lab.installation import LEDGER, PASSWORD, POOLED_DSN, ask
 from lab.machines import Machine, wait_until_healthy
 from lab.repositories import S3
@@ -21,12 +21,16 @@ from lab.writer import check
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.own_version]
 
-COPY, HOSTS, VARIABLES, PLAYBOOK, PLAY, CREATE_APPLICATION, SAVE_CA = blocks("ansible.md", "Set up a cluster")
-NEW_LINE, ADD = blocks("ansible.md", "Add a host")
+COPY, PLAY, CREATE_APPLICATION, SAVE_CA = blocks("ansible.md", "Set up a cluster")
+INVENTORY, = fenced("ansible.md", "Set up a cluster", "ini")
+HOSTS, VARIABLES = re.split(r"(?<=\n)\n", INVENTORY)
+PLAYBOOK, = fenced("ansible.md", "Set up a cluster", "yaml")
+NEW_LINE, = fenced("ansible.md", "Add a host", "ini")
+ADD, = blocks("ansible.md", "Add a host")
 REMOVE, = blocks("ansible.md", "Remove or replace a host")
-CHECK, = blocks("ansible.md", "What a run does")
-SITES, = blocks("ansible.md", "Variables")
-BACKUPS, = blocks("ansible.md", "Backups")
+CHECK, = blocks("ansible.md", "Preview a run")
+SITES, = fenced("reference/ansible.md", "Sites and a witness", "ini")
+BACKUPS, = fenced("ansible.md", "Backups", "yaml")
 PLAY = PLAY.strip()
 TOKEN = re.compile(r":7434/\d+/[0-9a-f]{32}")
 VIP = "10.0.0.100"

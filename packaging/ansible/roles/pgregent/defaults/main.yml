@@ -1,5 +1,5 @@
 ---
-# docs/ansible.md describes these. pgregent_package and pgregent_postgresql_version have no default.
+# See docs/reference/ansible.md. pgregent_package and pgregent_postgresql_version have no default.
 
 # The cluster
 pgregent_group: pgregent
