@@ -30,7 +30,7 @@ def section(page, heading):
 
 def blocks(page, heading):
     """The indented blocks of a section."""
-    return [textwrap.dedent(block) for block in INDENTED.findall(FENCED.sub("-", section(page, heading)))]
+    return [textwrap.dedent(block) for block in INDENTED.findall("\n" + FENCED.sub("-", section(page, heading)))]
 
 
 def fenced(page, heading, language):
