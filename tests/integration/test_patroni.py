@@ -5,13 +5,16 @@ import urllib.request
 import pytest
 
 from lab import postgres
-from lab.guides import blocks
+from lab.guides import blocks, check_output, outputs
 from lab.hosts import wait_for
 from lab.machines import wait_without_drift
 from lab.writer import Writer, check
 from machines import Machine, wait_until_healthy
 from test_quick_start import TOKEN
 
+STEPS = [*blocks("patroni.md", "1. Install pgregent"), *blocks("patroni.md", "2. Pause Patroni"),
+         *blocks("patroni.md", "3. Stop Patroni"), *blocks("patroni.md", "4. Adopt the primary"),
+         *blocks("patroni.md", "5. Join the standbys"), *blocks("patroni.md", "6. Check the result")]
 # As /usr/share/doc/patroni/README.Debian says. One etcd serves all three: its availability is not under test.
 ETCD = """
 cat >/etc/default/etcd <<END
@@ -64,8 +67,7 @@ def test_migration_from_patroni_loses_no_commit(lab):
     writer.wait_write(db1.address)
     inodes = [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
 
-    install, pause, stop, init, join, verify = (script.replace("15-main", f"{postgres.version()}-main")
-                                                for script in blocks("patroni.md", "Steps"))
+    install, pause, stop, init, join, verify = (script.replace("15-main", f"{postgres.version()}-main") for script in STEPS)
     for machine in machines:
         machine.run(install, typed="y\n")
     assert "Patroni is connected" in db1.run(init, expect=3)
@@ -74,12 +76,15 @@ def test_migration_from_patroni_loses_no_commit(lab):
         machine.run(stop)
     output = db1.run(init, typed="y\n")
     print(output)
+    check_output(*outputs("patroni.md", "4. Adopt the primary"), output)
     assert "RESTART the primary" in output
     synchronous = db1.value("SHOW synchronous_standby_names")
     for machine in sorted((db2, db3), key=lambda machine: machine.name not in synchronous):
         writer.wait_write(db1.address)
         print(machine.run(join, typed=f"{TOKEN.search(output)[1]}\ny\n"))
-    assert "can fail over now: yes" in db2.run(verify)
+    verified = db2.run(verify)
+    assert "can fail over now: yes" in verified
+    check_output(*outputs("patroni.md", "6. Check the result"), verified)
     assert "Declare Patroni's settings" in output
     assert "on_shortage: block" in db2.run("pgregent spec")
     assert "postgresql.authentication.replication.password" in output and "rep-pass" not in output
