@@ -4,6 +4,7 @@ import pytest
 
 import pools
 from lab import postgres
+from lab.guides import check_output, outputs
 from lab.installation import PASSWORD, POOLED_DSN, Installation, ask, commands
 from lab.installation import PAGE, TOKEN, follow  # noqa: F401  Other scripts import them from here.
 from lab.machines import wait_without_drift
@@ -89,6 +90,7 @@ def test_quick_start_leads_to_a_cluster_that_survives_a_host(lab):
     site = Installation(lab, version=postgres.version(), typed=True)
     db1, db2, _ = machines = site.machines
     assert "can fail over now: yes" in site.last_output
+    check_output(*outputs("quick-start.md", "Set up the hosts"), site.last_output)
     wait_for(lambda: check_without_warnings(db1), "a check that finds nothing", every=1)
     assert len(db1.status()["controllers"]) == 3
     frontends = db1.status()["path"]["frontends"]
