@@ -14,7 +14,7 @@ import pytest
 from applications import pages, programs
 from applications.pages import block, configuration
 from applications.programs import Application, wait_served
-from lab import installation
+from lab import guides, installation
 from lab.installation import PASSWORD, Installation, ask
 from lab.waits import NotYet, wait_for
 
@@ -235,7 +235,7 @@ def test_applications_survive_a_switchover_and_a_lost_host(lab):
     for statement in pages.cures("Rails", sql=True):
         db1.sql(statement)
     for machine in site.machines:
-        machine.run(block("Renew the server connections", pages.POOLED))
+        machine.run(*guides.blocks("pooled-route.md", "After a migration"))
     pooled = start_applications(site, tuned, "pooled")
     applications = direct + pooled
 

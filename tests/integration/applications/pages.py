@@ -3,8 +3,9 @@ import re
 
 from lab.controllers import ROOT
 
-CLIENTS = (ROOT / "docs/clients.md").read_text()
-POOLED = (ROOT / "docs/pooled-route.md").read_text()
+# Each guide, with the reference page that has its longer examples.
+CLIENTS = "".join((ROOT / "docs" / page).read_text() for page in ("clients.md", "reference/integrations.md"))
+POOLED = "".join((ROOT / "docs" / page).read_text() for page in ("pooled-route.md", "reference/pgbouncer.md"))
 ASKS_FOR_PRIMARY = r'("target_session_attrs"|target_session_attrs)\W+read-write"?,?\s+|targetServerType=primary&'
 # Where a reader would put a setting from the table: after this text, and with this separator.
 PLACES = {
@@ -24,8 +25,8 @@ def block(heading, page=CLIENTS, number=0):
 
 
 def cures(client, sql=False):
-    """What the table's last column begins with in the rows of @client: its settings, or else its @sql."""
-    found = re.findall(rf"^\|[^|]*\| {re.escape(client)} \|[^|]*\| `(.*?)`", POOLED, re.MULTILINE)
+    """What the table's second column begins with in the rows of @client: its settings, or else its @sql."""
+    found = re.findall(rf"^\| {re.escape(client)} \| `(.*?)`", POOLED, re.MULTILINE)
     return [cure for cure in found if cure.startswith("ALTER ") == sql]
 
 
@@ -34,11 +35,11 @@ def to_pooler(text):
 
 
 def configuration(client, route):
-    """@client: its heading in docs/clients.md. @route: "direct" or "pooled"."""
+    """@client: its heading in CLIENTS. @route: "direct" or "pooled"."""
     if route == "direct":
         return block(client)
     if client == "libpq":
-        return block("Connect", POOLED)
+        return block("3. Connect", POOLED)
     text = to_pooler(block(client))
     for cure in cures(client):
         place, separator = PLACES[client]
