@@ -1,4 +1,4 @@
-"""docs/vip.md on real installations. tests/unit/agent/test_vip.c has the rules."""
+"""docs/reference/vip.md on real installations. tests/unit/agent/test_vip.c has the rules."""
 import contextlib
 import json
 import shutil
@@ -196,7 +196,7 @@ def test_ipv6_address_is_added_moved_and_removed(lab):
     db1.run("pgregent init --yes --vip 10.0.0.100/24", expect=2)
 
     def change(value):
-        page = guides.adapt(guides.section("vip.md", "Add, change or remove it"), {"10.0.0.101": value})
+        page = guides.adapt(guides.section("vip.md", "Add the address"), {ADDRESS: value})
         for name, command in commands(page):
             next(machine for machine in site.machines if machine.name == name).run(command, "y\n")
 

@@ -1,4 +1,4 @@
-"""An installation with a virtual address, set up by typing docs/vip.md, and clients that know only that address."""
+"""An installation with a virtual address, set up by typing docs/reference/vip.md, and clients that know only it."""
 import concurrent.futures
 import contextlib
 import functools
@@ -20,7 +20,7 @@ ADDRESS = re.search(r"host=(\S+)", DSN)[1]
 
 class VipInstallation(Installation):
     def __init__(self, lab, without_poolers=False):
-        page = guides.section("vip.md", "Without PgBouncer" if without_poolers else "Set it up")
+        page = guides.section("reference/vip.md", "Without PgBouncer" if without_poolers else "A new cluster")
         super().__init__(lab, page=page, without_poolers=without_poolers)
         wait_holder(self, self.machines[0])
 
