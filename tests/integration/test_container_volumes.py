@@ -90,8 +90,12 @@ def test_each_volume_can_be_lost(compose):
     assert not any("service.ended" in each.log for each in compose.containers)
     client = compose.client()
 
-    replace_volume(db3)
-    assert compose.wait_healthy() is db1
+    replace, = guides.blocks("container-volumes.md", "Replace a volume")
+    for line in replace.splitlines():
+        compose.enter(line)
+    assert compose.wait_healthy() is db1 and db3.log.count("as a new member") == 2
+    client.wait_write()
+    assert client.failures() == []
 
     # The primary, which is also the founder. Its successor gets the new passwords.
     db2.run("pgregent rotate passwords --yes")

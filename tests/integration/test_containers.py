@@ -1,19 +1,16 @@
 """docs/containers.md as it is written, and a container's first process."""
 import re
-import shlex
 import shutil
 import subprocess
 
 import pytest
 
 from lab import guides, hosts, images, installation
-from lab.containers import Compose
+from lab.containers import DEFAULT_STOP_S, Compose
 from lab.repositories import S3
 from lab.waits import wait_for
 
 pytestmark = pytest.mark.needs("image")
-PAGE = "containers.md"
-DEFAULT_STOP_S = 10
 
 
 @pytest.fixture(name="lab")
@@ -22,31 +19,8 @@ def fixture_lab():
         yield lab
 
 
-def enter(compose, line):
-    """Does what Compose would do for one line of the page."""
-    match shlex.split(line):
-        case ["docker", "compose", "up", "--wait", "--wait-timeout", _]:
-            compose.up()
-        case ["docker", "compose", "up", "--wait", "--wait-timeout", _, "--force-recreate", name]:
-            compose[name].stop()
-            compose.up()
-        case ["docker", "compose", "down"]:
-            compose.stop(timeout=DEFAULT_STOP_S)
-        case ["docker", "compose", "exec", "-T", name, *command, file] if file.startswith(">"):
-            (compose.directory / file[1:]).write_text(compose[name].run(shlex.join(command)))
-        case ["docker", "compose", "exec", "-T", name, *command, file] if file.startswith("<"):
-            compose[name].run(shlex.join(command), typed=(compose.directory / file[1:]).read_text())
-        case ["docker", "compose", "exec", name, *command]:
-            return compose[name].run(shlex.join(command))
-        case ["docker", "compose", "stop" | "start" | "kill" as verb, name]:
-            getattr(compose[name], verb)()
-        case _:
-            raise ValueError(line)
-    return None
-
-
-def lines(heading):
-    return [block.splitlines() for block in guides.blocks(PAGE, heading)]
+def lines(blocks):
+    return [block.splitlines() for block in blocks]
 
 
 def kinds_of_recoveries(container):
@@ -57,44 +31,45 @@ def kinds_of_recoveries(container):
 def test_the_page(lab):
     compose = Compose(lab, makes_secrets=False)
     db1, db2, db3 = compose.containers
-    make_secrets, (up, status) = lines("Start a cluster")
+    make_secrets, (up, status) = lines(guides.blocks("containers.md", "Start a cluster"))
     subprocess.run(["bash", "-ec", "\n".join(make_secrets)], cwd=compose.directory, check=True)
-    enter(compose, up)
-    wait_for(lambda: "can fail over now: yes" in enter(compose, status), "it can fail over", every=0.5)
+    compose.enter(up)
+    wait_for(lambda: "can fail over now: yes" in compose.enter(status), "it can fail over", every=0.5)
     assert compose.wait_healthy() is db1
-    assert enter(compose, lines("Inside a container")[0][0]) == "healthy\n"
-    enter(compose, lines("Connect")[0][0])
+    guides.check_output(*guides.outputs("containers.md", "Start a cluster"), compose.enter(status))
+    assert compose.enter(*guides.blocks("reference/containers.md", "Inside a container")) == "healthy\n"
+    compose.enter(*guides.blocks("containers.md", "Connect"))
     wait_for(lambda: installation.ask(compose.application, f"{compose.dsn} dbname=reports", "SELECT 1"),
              "the new database has a pool", every=0.2)
 
-    (stop, start), (kill, start_killed), (down, up_again) = lines("Stop and start")
+    (stop, start), (kill, start_killed), (down, up_again) = lines(guides.blocks("containers.md", "Stop and start"))
     client, elsewhere = compose.client(), compose.client(first=db3)
-    enter(compose, stop)
+    compose.enter(stop)
     client.wait_write(other_than=db1.address)
     elsewhere.wait_write()
     assert elsewhere.failures() == []
-    enter(compose, start)
+    compose.enter(start)
     primary = compose.wait_healthy()
     assert kinds_of_recoveries(db1) == ["switchover"]
 
-    enter(compose, guides.adapt(kill, {"db2": primary.name}))
+    compose.enter(guides.adapt(kill, {"db2": primary.name}))
     client.wait_write(other_than=primary.address)
     primary.host.address = "10.0.0.21"
-    enter(compose, guides.adapt(start_killed, {"db2": primary.name}))
+    compose.enter(guides.adapt(start_killed, {"db2": primary.name}))
     assert compose.wait_healthy() is not primary
     assert sorted(kinds_of_recoveries(db1)) == ["failover", "switchover"]
 
-    enter(compose, lines("Upgrade")[0][0])
+    compose.enter(*guides.blocks("containers.md", "Upgrade"))
     compose.wait_healthy()
     client.wait_write()
 
     before = kinds_of_recoveries(db1)
     marks = [len(container.log) for container in compose.containers]
-    enter(compose, down)
+    compose.enter(down)
     for container, mark in zip(compose.containers, marks):
         assert "database system is shut down" in container.log[mark:]
     db1.host.address, db2.host.address, db3.host.address = db2.address, db3.address, db1.address
-    enter(compose, up_again)
+    compose.enter(up_again)
     client.wait_write()
     verdict = compose.verdict()
     assert verdict.sound, verdict
@@ -129,18 +104,18 @@ def test_a_wrong_edit_and_a_restore(lab):
     compose.up()
     assert compose.wait_healthy() is db1
 
-    ((copy_out, write_back),) = lines("Edit a file")
-    enter(compose, copy_out)
+    ((copy_out, write_back),) = lines(guides.blocks("reference/containers.md", "Edit a file"))
+    compose.enter(copy_out)
     copy = compose.directory / "copy"
     right = copy.read_text()
     copy.write_text(f"{right}work_mem = lots\n")
-    enter(compose, write_back)
+    compose.enter(write_back)
     db3.stop()
     db3.start()
     wait_for(lambda: 'postgresql.conf" contains errors' in db3.check_health(expect=1), "it says why", every=0.2)
     wait_for(lambda: "Start the container db3. If it runs" in db1.run("pgregent status"), "the hint fits", every=0.2)
     copy.write_text(right)
-    enter(compose, write_back)
+    compose.enter(write_back)
     db3.stop()
     db3.start()
     assert compose.wait_healthy() is db1
@@ -149,20 +124,20 @@ def test_a_wrong_edit_and_a_restore(lab):
     def ask(statement):
         return installation.ask(compose.application, compose.dsn, statement)
 
-    (dump,), (restore,) = lines("Dumps")
+    dump, restore = guides.blocks("reference/containers.md", "Dumps")
     wait_for(lambda: ask("SELECT 1"), "app can log in", every=0.2)
     ask("CREATE TABLE kept AS SELECT generate_series(1, 100) AS n")
     rows = ask("SELECT sum(n) FROM kept")
-    enter(compose, dump)
+    compose.enter(dump)
     ask("DELETE FROM kept")
-    enter(compose, restore)
+    compose.enter(restore)
     assert ask("SELECT sum(n) FROM kept") == rows
 
     compose.stop()
     for container in compose.containers:
         container.empty_volume()
     compose.up()
-    enter(compose, restore)
+    compose.enter(restore)
     compose.wait_healthy()
     assert wait_for(lambda: ask("SELECT sum(n) FROM kept"), "app can log in", every=0.2) == rows
 
@@ -173,7 +148,7 @@ def test_a_wrong_edit_and_a_restore(lab):
 def test_backups_outlive_all_volumes(lab):
     compose, repository = Compose(lab), S3(lab)
     db1, _, db3 = compose.containers
-    set_up, restore, restore_anew = (block.replace("\\\n", "") for block in guides.blocks(PAGE, "Back up and restore"))
+    set_up, restore, restore_anew = guides.blocks("containers.md", "Back up and restore")
     repository.attach_containers(compose)
     (compose.directory / "secrets/repo").write_text("".join(f"{name}={value}\n" for name, value in S3.settings.items()))
 
@@ -192,13 +167,13 @@ def test_backups_outlive_all_volumes(lab):
 
     compose.up()
     compose.wait_healthy()
-    enter(compose, set_up)
+    compose.enter(set_up)
     compose.wait_healthy()
     back_up()
     ask("CREATE TABLE kept AS SELECT generate_series(1, 100) AS n")
     target = ask("SELECT clock_timestamp()::text")
     ask("DROP TABLE kept")
-    assert "the copy is ready" in enter(compose, guides.adapt(restore, {"2027-01-31 14:05:00+01": target}))
+    assert "the copy is ready" in compose.enter(guides.adapt(restore, {"2027-01-31 14:05:00+01": target}))
     db1.run("pgregent restore --confirm")
     wait_rows(100)
     ask("DELETE FROM kept WHERE n > 50")
@@ -209,7 +184,7 @@ def test_backups_outlive_all_volumes(lab):
         container.empty_volume()
     compose.up()
     compose.wait_healthy()
-    enter(compose, restore_anew)
+    compose.enter(restore_anew)
     wait_rows(50)
 
     # The other volumes were set up with another system identifier than the one that it finds now.

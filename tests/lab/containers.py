@@ -35,7 +35,8 @@ from lab.machines import Queries, find_primary
 from lab.waits import CommandFailed, NotYet, reject_crash, wait_for
 from lab.writer import check
 
-DSN = re.search(r"^```\n(.*)$", (ROOT / "docs/containers.md").read_text(), re.MULTILINE)[1]
+DSN = re.search(r"^```\n(host=.*)$", (ROOT / "docs/containers.md").read_text(), re.MULTILINE)[1]
+DEFAULT_STOP_S = 10
 # A key that the lab does not know would go untested.
 APPLIED = {"environment", "secrets", "stop_grace_period", "healthcheck", "shm_size", "read_only", "tmpfs", "cap_drop",
            "cap_add", "security_opt", "hostname", "volumes"}
@@ -267,6 +268,34 @@ class Compose:
         for container in containers:
             limit = timeout or int(container.service["stop_grace_period"].removesuffix("s"))
             assert container.wait(began + limit - time.monotonic()) == 0
+
+    def enter(self, line):
+        """Does what Compose would do for one line of a page of docs/."""
+        match shlex.split(line.replace("\\\n", "")):
+            case ["docker", "compose", "up", "--wait", "--wait-timeout", _]:
+                self.up()
+            case ["docker", "compose", "up", "--detach", "--wait"]:
+                self.up()
+            case ["docker", "compose", "up", "--wait", "--wait-timeout", _, "--force-recreate", name]:
+                self[name].stop()
+                self.up()
+            case ["docker", "compose", "down"]:
+                self.stop(timeout=DEFAULT_STOP_S)
+            case ["docker", "compose", "exec", "-T", name, *command, file] if file.startswith(">"):
+                (self.directory / file[1:]).write_text(self[name].run(shlex.join(command)))
+            case ["docker", "compose", "exec", "-T", name, *command, file] if file.startswith("<"):
+                self[name].run(shlex.join(command), typed=(self.directory / file[1:]).read_text())
+            case ["docker", "compose", "exec", name, *command]:
+                return self[name].run(shlex.join(command))
+            case ["docker", "compose", "stop" | "start" | "kill" as verb, name]:
+                getattr(self[name], verb)()
+            case ["docker", "compose", "rm", "--stop", "--force", name]:
+                self[name].stop()
+            case ["docker", "volume", "rm", volume]:
+                self[volume.removeprefix(f"{self._file['name']}_")].empty_volume()
+            case _:
+                raise ValueError(line)
+        return None
 
     def wait_healthy(self, timeout=120):
         """Until all pass their health check and are in service, and the cluster can fail over. Returns the primary."""

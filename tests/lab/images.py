@@ -68,7 +68,8 @@ def _base():
 def _build(place):
     """By the command of docs/containers.md, in a directory that looks like the checkout after `./dev package`."""
     debian = platform.freedesktop_os_release()["VERSION_ID"]
-    command = guides.blocks("containers.md", "Build the image")[0].splitlines()[1]
+    block, = guides.blocks("containers.md", "Build the image")
+    command = block.splitlines()[1]
     options = f"--pull-never --build-arg BASE=localhost/base --build-arg DEBIAN={debian}"
     with tempfile.TemporaryDirectory(dir=CACHE) as name:
         work = pathlib.Path(name)
