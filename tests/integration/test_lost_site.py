@@ -1,15 +1,17 @@
-"""Real hosts in two sites and a witness, 20 ms apart: ordinary clients outlast the loss of the primary's site."""
+"""Real hosts in two sites and a witness, 20 ms apart: ordinary clients outlast the loss of the primary's site.
+
+They are set up by typing docs/sites.md.
+"""
 import time
 
 import pytest
 
+from lab.guides import blocks, check_output, outputs
 from lab.hosts import Lab, wait_for
-from lab.installation import Installation
+from lab.layouts import install_in_sites
 from lab.wires import Switch
 
 pytestmark = pytest.mark.on_request
-
-HOSTS = {"db1": "--durability-site other", "db2": "", "db3": "", "db4": "", "witness": "--witness"}
 
 
 def wait_protected(installation):
@@ -27,9 +29,10 @@ def wait_protected(installation):
 @pytest.mark.timeout(600)
 def test_primary_site_is_cut_off_and_then_the_other_is_lost():
     with Lab(wires=Switch) as lab:
-        east, west = lab.add_site("east", "db1", "db2", "app-east"), lab.add_site("west", "db3", "db4", "app-west")
-        lab.add_site("north", "witness")
-        installation = Installation(lab, hosts=HOSTS)
+        installation = install_in_sites(lab, *blocks("sites.md", "Several database hosts in each site"))
+        east, west = installation.machines[0].host.site, installation.machines[-1].host.site
+        check_output(*outputs("sites.md", "Check what is survived"),
+                     wait_protected(installation).run(*blocks("sites.md", "Check what is survived")))
         clients = {site: installation.client(host=lab.host(f"app-{site.name}", "10.0.3.2")) for site in (east, west)}
         for lost, survivor, cause in ((east, west, east.cut_off()), (west, east, installation.without_site(west))):
             old = wait_protected(installation)

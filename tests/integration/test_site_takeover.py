@@ -7,12 +7,15 @@ import pytest
 import yaml
 
 from lab.controllers import BUILD
+from lab.guides import adapt, blocks, check_output, outputs
 from lab.hosts import Lab, wait_for
 from lab.installation import TOKEN, Installation
+from lab.writer import check
 
 HOSTS = {"db1": "", "db2": "", "db3": "", "db4": "--no-controller"}
 TAKEOVER = "pgregent site takeover --yes"
 REFUSED = 3
+GUIDE = "lost-site.md"
 
 
 def refusal(machine, command=TAKEOVER):
@@ -59,7 +62,9 @@ def bring_back(installation, machines, output):
         wait_for(lambda at=machine: at.run("systemctl is-active pgbouncer", expect=None).strip() != "active",
                  f"the pooler of {machine.name} is closed", 60, every=0.5)
     for machine in machines:
-        print(machine.run("pgregent join", f"{TOKEN.search(output)[1]}\ny\n"))
+        joined = machine.run(*blocks("lost-site.md", "3. Join the other hosts"), f"{TOKEN.search(output)[1]}\ny\n")
+        print(joined)
+        check_output(adapt(*outputs(GUIDE, "3. Join the other hosts"), {"db1": machine.name}), joined)
     installation.wait_healthy(can_fail_over=True)
     return {hook["event"] for hook in installation.history()[-1]["hooks"] if hook["event"] in ("rejoin", "reclone")}
 
@@ -138,18 +143,37 @@ def test_the_west_takes_over_twice_and_loses_nothing():
 
 @pytest.mark.timeout(600)
 def test_the_old_site_closes_although_the_new_group_cannot_log_in_there():
+    """Types docs/lost-site.md."""
+    dry_run, take_over = blocks("lost-site.md", "2. Take over")
+    plan, result = outputs(GUIDE, "2. Take over")
     with Lab() as lab:
         east = lab.add_site("east", "db1", "db2")
         lab.add_site("west", "db3")
         installation = Installation(lab)
         db1, db2, db3 = installation.machines
+        in_west = installation.client(pooler=db3)
         with east.cut_off():
             wait_without_majority(db3)
+            check_output(*outputs(GUIDE, "1. See what is left"),
+                         db3.run(*blocks("lost-site.md", "1. See what is left"), expect=None))
             wait_for(lambda: db1.status()["rule"]["names"] == ["db2"], "the east goes on", every=0.5)
             db1.run("pgregent rotate passwords")
-            output = db3.run(f"{TAKEOVER} --accept-data-loss")
+            check_output(plan, db3.run(dry_run))
+            output = db3.run(take_over, "y\n")
+            check_output(result, output)
             assert "server-ca.crt" in output
+            first = in_west.wait_write(db3.address)
         wait_told_to_join(db3, db1)
         check_a_restart_forgets_nothing(east, db1, db2)
         bring_back(installation, [db1, db2], output)
-        installation.client().wait_write(db3.address)
+        anywhere = installation.client()
+        anywhere.wait_write(db3.address)
+        check_output(*outputs(GUIDE, "4. Move the primary back"),
+                     db3.run(*blocks("lost-site.md", "4. Move the primary back")))
+        for client in (in_west, anywhere):
+            client.wait_write(db1.address)
+        assert not anywhere.failures()
+        ledger = [each for each in in_west.stop() + anywhere.stop() if each.begin >= first.begin]
+        installation.wait_caught_up()
+        verdict = check(ledger, db1, db2, db3)
+        assert verdict.sound, verdict

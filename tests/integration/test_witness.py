@@ -3,7 +3,6 @@
 The tests share one installation, and each leaves it healthy.
 """
 import json
-import re
 from collections.abc import Iterator
 
 import pytest
@@ -11,20 +10,15 @@ import pytest
 from lab import guides
 from lab.hosts import Lab
 from lab.installation import TOKEN, Installation
+from lab.layouts import install_in_sites
 from lab.machines import Machine
 from lab.waits import wait_for
-
-GUIDE = "Two database hosts and a witness"
 
 
 @pytest.fixture(scope="module", name="hosts")
 def set_up_hosts() -> Iterator[Installation]:
-    commands = re.findall(r"^pgregent (?:init|join)(.*) --site (\w+) +# on (\w+)$",
-                          "".join(guides.blocks("sites.md", GUIDE)), re.MULTILINE)
     with Lab() as lab:
-        for _, site, name in commands:
-            lab.add_site(site, name)
-        yield Installation(lab, hosts={name: options for options, _, name in commands})
+        yield install_in_sites(lab, *guides.blocks("sites.md", "Two database hosts and a witness"))
 
 
 def list_controllers(machine: Machine) -> dict[str, dict]:
@@ -33,9 +27,9 @@ def list_controllers(machine: Machine) -> dict[str, dict]:
 
 
 def list_admitted(machine: Machine) -> set[str]:
-    """The addresses in pg_hba.conf outside the first site, without the application's."""
+    """The addresses in pg_hba.conf outside the first site, without the applications'."""
     return set(machine.value("SELECT coalesce(string_agg(address || '/' || netmask, ' '), '') FROM pg_hba_file_rules"
-                             " WHERE address LIKE '10.%' AND address !~ '^10[.](1|0[.]3)[.]'").split())
+                             " WHERE address LIKE '10.%' AND address !~ '^10[.](1|[02][.]3)[.]'").split())
 
 
 def alone(*machines: Machine) -> set[str]:
