@@ -1,5 +1,5 @@
-"""A cluster that was set up by hand goes back to a point in time, as docs/repair.md has it. test_guides.py does the
-same on hosts from `init`."""
+"""A cluster that was set up by hand goes back to a point in time, as docs/reference/repair.md has it.
+guides/test_repair_guide.py does the same on hosts from `init`."""
 import functools
 
 import psycopg2
@@ -41,9 +41,9 @@ def test_a_dropped_table_comes_back(lab):
     all_was_well = primary.value("SELECT clock_timestamp()")
     primary.sql("INSERT INTO ledger VALUES (3)", dbname="app")  # Recovery ends here, and not with the table locked.
     primary.sql("DROP TABLE ledger", dbname="app")
-    variables = adapt(*blocks("repair.md", "Shell variables"), {"18": RELEASE, "10.0.0.11": primary.address})
+    variables = adapt(*blocks("reference/repair.md", "Shell variables"), {"15": RELEASE, "10.0.0.11": primary.address})
     follow = functools.partial(debian.follow, group, f"{variables}LOGIN=user=replicator\n")
-    forget, aside, restore, _, resume, copy, apply, delete = blocks("repair.md", "Point-in-time recovery")
+    forget, aside, restore, _, resume, copy, apply, delete = blocks("reference/repair.md", "Point-in-time recovery")
     follow(forget, group.operator)
     follow(aside, *servers)
     follow(adapt(restore, {"/backup/": f"{backup}/", "2026-12-24 03:10:00+01": str(all_was_well)}), primary)
