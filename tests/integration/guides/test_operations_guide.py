@@ -152,7 +152,8 @@ def force_a_failover(site, client):
         check_output(question, db2.run(force, typed="y\n"))
         client.wait_write(db2.address)
         assert "commits are asynchronous" in wait_status(db2)
-        db3.run(f"chmod 700 {db3.data}")
+        # It has diverged, so its agent may stop it for a rewind before systemctl returns.
+        db3.run(f"chmod 700 {db3.data}; systemctl start --no-block {db3.unit}")
     assert site.wait_healthy(can_fail_over=True) is db2
     wait_for(lambda: db2.run(history).count("public.ledger") == 2, "the reports of db1 and db3", every=0.5)
     check_output(report, db2.run(history))
