@@ -1,8 +1,11 @@
 """Hosts and container volumes of release 0.3.0 keep their clients and get the access policy (docs/upgrading.md)."""
+import json
+
 import psycopg2
 import pytest
 
 from lab.containers import Compose
+from lab.guides import blocks, check_output, outputs
 from lab.hosts import Lab
 from lab.installation import PASSWORD, Installation, ask
 from lab.waits import wait_for
@@ -45,18 +48,28 @@ def test_hosts_are_upgraded_under_writes_on_both_routes(lab):
             client.wait_write()
             assert client.failures() == []
 
+    look, = blocks("upgrading.md", "1. Find the leader")
+    upgrade, list_controllers = blocks("upgrading.md", "2. Upgrade each host, the leader last")
+    init, join = blocks("upgrading.md", "3. Update the hosts' configuration")
+    check, = blocks("upgrading.md", "4. Check the cluster")
+    shown, = outputs("upgrading.md", "1. Find the leader")
+    check_output(*(text.replace("leader", "follower") for text in (shown, db1.run(look))))  # Any of them may lead.
     leader = db1.status()["leader"]
     for machine in sorted(machines, key=lambda each: each.name == leader):
-        machine.upgrade_pgregent()
-        machine.run("systemctl restart pgregentd pgregent-agent")
+        machine.replace_package()
+        machine.run(upgrade, typed="y\n")
         check_clients()
         machine.run("systemctl is-active pgregent-barrier")
-    for machine, command in (db1, "init"), (db2, "join"), (db3, "join"):
-        machine.run(f"pgregent {command} --yes")
-        assert "nothing to do" in machine.run(f"pgregent {command}")
+    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 4, "the group has format 4")
+    listed = db1.run(list_controllers)
+    assert listed.count(" yes ") == 3 and " 0.3.0 " not in listed
+    for machine, command in (db1, init), (db2, join), (db3, join):
+        machine.run(command, typed="y\n")
+        assert "nothing to do" in machine.run(command)
         check_clients()
     wait_for(lambda: count_admitting(*former) == 0, "the poolers apply the rule", every=0.2)
     check_clients()
+    db1.run(check)
     db1.run("pgregent config set pgbouncer.access=rules")
     assert count_admitting(*unlisted) == 0
     db1.run("pgregent check")

@@ -305,10 +305,14 @@ class Machine(Queries):
         self.run("dpkg --install pgregent_*.deb")
         shutil.copy(BUILD / "cli/pgregent", self.path("/usr/bin/pgregent"))
 
-    def upgrade_pgregent(self):
-        """To the package of the code under test. As with every upgrade, the old programs keep running."""
+    def replace_package(self):
+        """The file in /root, by that of the code under test."""
         self.run("rm pgregent_*.deb")
         shutil.copy(packages.built(), self.path("/root"))
+
+    def upgrade_pgregent(self):
+        """To the package of the code under test. As with every upgrade, the old programs keep running."""
+        self.replace_package()
         return self.run("dpkg --install pgregent_*.deb")
 
     def upgrade_postgres(self):
