@@ -27,6 +27,7 @@ def test_balancer_follows_the_primary(lab):
                         f"the balancer leads to {machine.name}", every=0.5)
 
     balancer.run(install, "y\n")
+    balancer.run("systemd-tmpfiles --create haproxy.conf")  # The lab has the package, but has not run its scripts.
     balancer.run("cat >>/etc/haproxy/haproxy.cfg", *fenced("load-balancer.md", "1. Configure HAProxy", "haproxy"))
     balancer.run(restart)
     writer = Client(site.application, dsn)

@@ -41,11 +41,12 @@ def test_address_is_added_unnoticed_and_follows_a_switchover(lab):
     assert all(ask(site.application, dsn, "SELECT NOT pg_is_in_recovery()") for dsn in routes)
     clients = [Client(site.application, dsn) for dsn in routes]
     for client in clients:
-        client.wait_write(db1.address)
+        client.wait_write()
     switch_over(site, db2)
     wait_status(db2)
     for client in clients:
-        client.wait_write(db2.address)
+        client.wait_write()
         assert client.failures()  # The move has reset its connection.
+    assert {ask(site.application, dsn, "SHOW pgregent.stamp").split("/")[2] for dsn in routes} == {"db2"}
     ledger = [operation for client in clients for operation in client.stop()]
     assert site.verdict().sound and check(ledger, *site.machines).sound
