@@ -35,7 +35,7 @@ if get_option('b_sanitize') != 'none'
   add_project_arguments('-fno-sanitize-recover=all', language: 'c')
 endif
 
-# Why each of these: README.md, "Dependencies".
+# Why each of these: CONTRIBUTING.md, "Dependencies".
 uv = dependency('libuv', version: '>= 1.44')
 jansson = dependency('jansson', version: '>= 2.13')
 pq = dependency('libpq')

@@ -9,7 +9,7 @@
  *     const struct schema position_schema = SCHEMA("position", struct position, position_fields);
  *
  * A member or enum value that was added after format 1 is marked with the format that introduced it
- * (docs/upgrading.md). An object needs that format only while the member is not zero, or has that value:
+ * (docs/reference/upgrading.md). An object needs that format only while the member is not zero, or has that value:
  *
  *     FIELD_TEXT(struct node_spec, replication_host, .since = 2),
  *     FIELD_ENUM(struct entry, kind, entry_names, FIELD_VALUES_SINCE([ENTRY_EXAMPLE] = 2)),

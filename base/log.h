@@ -5,7 +5,7 @@
  * Keys and the boundaries of values come from the format string alone, never from the arguments. So callers pass
  * text as it is, and it is quoted and escaped here. A value that has literal spaces in the format is enclosed in
  * double quotes there. Every line above the debug level ends with a sentence for people, `msg=\"...\"`
- * (docs/monitoring.md). Who decides what to do about an error logs it, once. Secrets are never logged. */
+ * (docs/reference/logs.md). Who decides what to do about an error logs it, once. Secrets are never logged. */
 #ifndef BASE_LOG_H
 #define BASE_LOG_H
 

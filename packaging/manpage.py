@@ -23,7 +23,7 @@ PROGRAMS = {
     "pgregent-vip": (8, "hold the virtual IP address of a pgregent cluster",
                      "pgregent-vip puts the cluster's virtual address on this host while the agent asks for that. It "
                      "normally runs as pgregent-vip.service.",
-                     "vip.md", {"/etc/pgregent/vip.yaml": "The address, written by init and join."}),
+                     "reference/vip.md", {"/etc/pgregent/vip.yaml": "The address, written by init and join."}),
 }
 
 

@@ -24,7 +24,7 @@ extern const struct schema raftlog_member_schema;
 /* What a controller announces about its software. */
 struct raftlog_release {
     char version[32]; /* "0.2.0" */
-    uint32_t format;  /* The highest format that it can read (docs/upgrading.md); 0: not known. */
+    uint32_t format;  /* The highest format that it can read (docs/reference/upgrading.md); 0: not known. */
 };
 
 struct group {

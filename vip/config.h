@@ -1,4 +1,4 @@
-/* /etc/pgregent/vip.yaml, which pgregent-vip and the agent both read. What each key means: docs/vip.md. */
+/* /etc/pgregent/vip.yaml, which pgregent-vip and the agent both read. What each key means: docs/reference/vip.md. */
 #ifndef VIP_CONFIG_H
 #define VIP_CONFIG_H
 

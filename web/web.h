@@ -1,4 +1,4 @@
-/* The web page that `pgregent ui` serves (docs/monitoring.md). */
+/* The web page that `pgregent ui` serves (docs/reference/web.md). */
 #ifndef WEB_WEB_H
 #define WEB_WEB_H
 

@@ -1,5 +1,5 @@
 /* The bodies of the answers on the health port, in the JSON of Patroni's REST API. No I/O and no clock.
- * docs/patroni.md lists the differences. */
+ * docs/reference/patroni.md lists the differences. */
 #ifndef AGENT_PATRONI_H
 #define AGENT_PATRONI_H
 

@@ -85,7 +85,7 @@ const struct command setup_commands[] = {
      .run = run_container,
      .summary = "set up and start this container; the image runs this by itself",
      .more =
-         "It takes the place of init, join and invite there, and reads the variables of docs/containers.md. With an\n"
+         "It takes the place of init, join and invite there, and reads its variables (docs/reference/containers.md). With an\n"
          "empty volume it joins the peers' cluster, or founds one if all peers are empty. It then answers them on\n"
          "port 7434, and ends only on an error. Exit code 2 means that the variables or the volume are wrong.",
      .skips_settings = true},

@@ -94,7 +94,7 @@ static int check_inviter(struct cli *cli, struct setup *setup, struct error *err
                           PROBLEM(.code = REASON_NO_LEADER, .message = "the controllers have no leader",
                                   .hint =
                                       "Start a majority of the containers with their volumes. If those are "
-                                      "lost, see docs/containers.md."));
+                                      "lost, see docs/container-volumes.md."));
     }
     return rv;
 }

@@ -145,7 +145,7 @@ static const char *revoke_removed(struct cli *cli, const struct spec_change *cha
     return text_printf(
         "If its host is up, run \"pgregent leave\" there, or stop PostgreSQL, PgBouncer and pgregent's "
         "services. %s has the data and the passwords of pgregent's roles: wipe its disks, or change "
-        "those as in docs/maintenance.md.",
+        "those as in docs/rotation.md.",
         is_revoked ? "Its certificates are revoked, but it still" : "It still");
 }
 

@@ -474,7 +474,7 @@ static int prepare(struct cli *cli, struct setup *setup, struct error *err)
             err, ERR_REFUSED,
             PROBLEM(.code = "host_not_set_up",
                     .message = "this host was not set up by \"pgregent init\" or \"pgregent join\"",
-                    .hint = "See \"The majority is lost for good\" in docs/repair.md."));
+                    .hint = "See \"The majority is lost for good\" in docs/lost-controllers.md."));
     }
     rv = rv == ERR_OK ? check_host(cli, setup, err) : rv;
     if (rv != ERR_OK) {

@@ -198,7 +198,7 @@ void report_commits(struct report *report)
                         "after the forced failover, a former primary may still acknowledge commits that "
                         "will be lost",
                     .hint = PHRASE(
-                        "Shut down the former primary. \"pgregent history %s\" names it. If it is gone for good, see docs/repair.md.",
+                        "Shut down the former primary. \"pgregent history %s\" names it. If it is gone for good, see docs/reference/sites.md.",
                         report->cluster)));
         list_as_warning(report);
     }

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154 # ssh-node sets the variables node_*.
-# Part of ssh-node: what a repair waits for, with the node's data intact. The agent checks more (docs/repair.md).
+# Part of ssh-node: what a repair waits for, with the node's data intact. The agent checks more (docs/reference/repair.md).
 
 has_system_error() { # TEXT
     [[ $1 == *': '@(No space|Input/output|Cannot allocate|Read-only|Too many|Disk quota|Permission denied|Stale file)* ]]

@@ -29,7 +29,7 @@ def remove(path, _):
 
 
 def damage_record(world, name, harm):
-    """It refuses to start, and is replaced as docs/operations.md says."""
+    """It refuses to start, and is replaced as docs/lost-controllers.md says."""
     member = follower_of(world)
     record = member.host.storage / "record"
     member.kill()

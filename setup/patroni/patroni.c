@@ -234,8 +234,9 @@ static int require_consent(json_t *at_risk, const char *given, struct error *err
         PROBLEM(.code = "patroni_protection_lost",
                 .message = text_printf("these keys of Patroni cannot be translated: %s", list + 1),
                 .detail = detail + 1,
-                .hint = text_printf("To go on without them, pass --leave-out '%s%s'. See docs/patroni.md.",
-                                    given == NULL ? "" : given, given == NULL ? list + 1 : list)));
+                .hint = text_printf(
+                    "To go on without them, pass --leave-out '%s%s'. See docs/reference/patroni.md.",
+                    given == NULL ? "" : given, given == NULL ? list + 1 : list)));
 }
 
 /* The adoption drops the other standbys from synchronous_standby_names. */

@@ -29,7 +29,7 @@ BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build")).resolve()
 PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
 SANITIZERS = node_agents.SANITIZERS
 CLUSTER = "main"
-# A controller whose disk fails has to end (docs/operations.md), and says so last.
+# A controller whose disk fails has to end (docs/lost-controllers.md), and says so last.
 DISK_FAILED = r" raft\.disk_failed | daemon\.refused .*(No space left on device|Input/output error)"
 
 

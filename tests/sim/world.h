@@ -556,7 +556,7 @@ bool files_have_diverged(const struct files *files, const struct files *from);
 void files_discard_backups(struct world *world);
 bool files_restore(struct world *world, unsigned at);
 bool files_rebuild(struct world *world, unsigned at, unsigned from);
-/* As docs/operations.md has it: pg_basebackup --write-recovery-conf. The configuration of @from comes with it. */
+/* As docs/reference/repair.md has it: pg_basebackup --write-recovery-conf. The configuration of @from comes with it. */
 void files_clone_by_hand(struct world *world, unsigned at, unsigned from);
 bool files_create(struct world *world, unsigned at);
 

@@ -1,4 +1,4 @@
-/* What may differ between the primary and another node without being drift. Pure. See docs/settings.md. */
+/* What may differ between the primary and another node without being drift. Pure. See docs/reference/settings.md. */
 #ifndef DRIFT_EXEMPTIONS_H
 #define DRIFT_EXEMPTIONS_H
 

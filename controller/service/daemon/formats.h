@@ -1,4 +1,4 @@
-/* The group's format: which fields and entry kinds the Raft log may contain (docs/upgrading.md).
+/* The group's format: which fields and entry kinds the Raft log may contain (docs/reference/upgrading.md).
  *
  * Every controller announces the highest format that it can read when it connects. A group starts at format 1.
  * When the members are ready for a higher one (upgrade.h), the leader commits a format entry. The format is

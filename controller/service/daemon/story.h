@@ -1,5 +1,5 @@
 /* The log of one cluster for its DBA: failovers, switchovers, repairs and lost protection, a sentence each
- * (docs/monitoring.md). It watches what goes into the core and what comes out, and never influences a decision.
+ * (docs/reference/logs.md). It watches what goes into the core and what comes out, and never influences a decision.
  *
  * Every controller logs the decisions as they are committed. Only the leader logs what it observes or does. */
 #ifndef DAEMON_STORY_H

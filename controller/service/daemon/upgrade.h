@@ -1,4 +1,4 @@
-/* What an elected controller does while the group is below its own format (docs/upgrading.md).
+/* What an elected controller does while the group is below its own format (docs/reference/upgrading.md).
  *
  * This release cannot decide anything at format 1. If it is elected there, it either hands leadership to an old
  * controller or raises the format. Raising shuts the old controllers out, so it needs a majority of upgraded ones

@@ -1,5 +1,5 @@
 /* The leader's log at the info level in typical states, compared with the files in logs/. The real core decides,
- * in the world of core_world.h. docs/monitoring.md says how to regenerate the files. */
+ * in the world of core_world.h. CONTRIBUTING.md says how to regenerate the files. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
