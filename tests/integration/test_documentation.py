@@ -94,14 +94,15 @@ def sources():
     return re.sub(r"%[-.*\d]*(?:ll|z)?[a-z]", "…", code)
 
 
-def test_every_page_is_listed_in_the_readme():
-    linked = {(ROOT / target).resolve() for target, _ in LINK.findall((ROOT / "README.md").read_text())}
+def test_every_page_is_listed_in_a_readme():
+    linked = {(page.parent / target).resolve() for page in PAGES if page.name == "README.md" and "hooks" not in page.parts
+              for target, _ in LINK.findall(page.read_text())}
     assert [page.name for page in PAGES[1:] if page not in linked] == []
 
 
 def test_every_warning_of_the_log_is_documented():
     code = sources()
-    section = (ROOT / "docs/monitoring.md").read_text().partition("\n## Logs\n")[2]
+    section = (ROOT / "docs/reference/logs.md").read_text()
     cells = re.findall(r"^(?:\| (?:info|debug) )?\| (`.*?`) \|", section, re.MULTILINE)
     documented = {name for cell in cells for name in re.findall(r"`([a-z_]+(?:\.[a-z_]+)?)`", cell)}
     warning = r'(?:log_(?:warning|error)\(|LOG_LEVEL_(?:WARNING|ERROR),)\s*"([a-z_.]+)"'
