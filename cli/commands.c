@@ -269,7 +269,7 @@ const struct command operation_commands[] = {
      .run = run_pause,
      .summary = "suspend failover and repairs, for maintenance",
      .more = "pgregent keeps monitoring the servers. It does not promote, start or repair one, and leaves\n"
-             "synchronous_standby_names as it is. It still creates and advances replication slots."},
+             "synchronous_standby_names as it is. It still creates a slot that a standby lacks."},
     {.name = "resume",
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
