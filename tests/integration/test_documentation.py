@@ -14,6 +14,7 @@ PROGRAMS = {"pgregent": BUILD / "cli/pgregent", "pgregentd": BUILD / "controller
 FOLDERS = ("base", "cluster", "yaml", "raftlog", "health", "hooks", "controller", "cli", "agent", "setup", "vip")
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", ROOT / "hooks/README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 BLOCKS = re.compile(r"^ *```[\s\S]*?^ *```$|^(?: {4}.*\n)+", re.MULTILINE)
+OUTPUT = re.compile(r"^```text\n[\s\S]*?^```$", re.MULTILINE)
 COMMAND = re.compile(r"^(?:.* -- )?(pgregentd?) (\S+(?: \S+)*)")  # Two spaces: what follows explains it.
 LINK = re.compile(r"\]\(([^)#\s]*)(?:#([^)\s]+))?\)")
 
@@ -22,7 +23,7 @@ def commands():
     """Each distinct one, as a tuple of words."""
     found = set()
     for page in PAGES:
-        text = page.read_text()
+        text = OUTPUT.sub("", page.read_text())
         blocks = "".join(BLOCKS.findall(text)).replace("\\\n", "")
         spans = re.findall(r"`([^`\n]+)`", BLOCKS.sub("", text))
         lines = re.split(r"\n| && | \|\| ", blocks)
