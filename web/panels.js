@@ -90,7 +90,7 @@ function login(test)
     /** @type {Record<string, Tone>} */
     const tones =
         {working : "good", pending : "muted", closed : "warning", full : "warning", untestable : "warning"};
-    return badge(tones[test.state] || "error", test.state);
+    return badge(tones[test.state] || "error", test.state === "pending" ? "not tested" : test.state);
 }
 
 /** @param {Cluster} cluster */
