@@ -20,6 +20,7 @@
 #include "controller/act/steps/notes.h"
 #include "controller/diagnosis/check/survey.h"
 #include "controller/diagnosis/snapshot/reader.h"
+#include "controller/core/status.h"
 
 /* Which routine carries out which command, and what may run at the same time.
  *
@@ -179,6 +180,15 @@ static nodeset find_replicas(const struct core *core)
     return replicas;
 }
 
+static nodeset find_silent(const struct core *core)
+{
+    nodeset silent = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        silent |= core_host_is_silent(core, i) ? NODE_BIT(i) : 0;
+    }
+    return silent;
+}
+
 static bool is_in_use(const struct executor *executor, const struct server *server)
 {
     const struct action *action = executor->actions;
@@ -268,6 +278,7 @@ void executor_run(struct executor *executor, const struct core *core, const stru
     }
     if (operation->has_hooks) {
         action->replicas = find_replicas(core);
+        action->silent = find_silent(core);
         action->description = executor->options.describe == NULL
                                   ? NULL
                                   : executor->options.describe(executor->options.data, core);

@@ -8,6 +8,7 @@
 #include "base/pg_limits.h"
 #include "cluster/skip_list.h"
 #include "controller/act/action/frontend_login.h"
+#include "controller/act/steps/hooks.h"
 #include "controller/act/steps/ledger.h"
 #include "controller/act/steps/notes.h"
 
@@ -146,8 +147,12 @@ static void start_check(struct action *action, const struct frontend_spec *front
     struct error err;
     const struct pg_target target =
         frontend_login_choose(options, &action->record.settings, frontend, true, &login);
+    /* `init` and `join` name a pooler after its host's node. */
+    const uint32_t node = record_find(&action->record, frontend->name);
+    const bool is_off = login.is_from_init && node != NO_NODE && (action->silent & NODE_BIT(node)) != 0;
+    const uint64_t limit_ms = is_off ? SILENT_HOST_PATIENCE_MS : DOOR_TIMEOUT_MS;
     uint64_t timeout_ms = action_remaining_ms(action);
-    timeout_ms = timeout_ms < DOOR_TIMEOUT_MS ? timeout_ms : DOOR_TIMEOUT_MS;
+    timeout_ms = timeout_ms < limit_ms ? timeout_ms : limit_ms;
     *check =
         (struct frontend_check){.action = action, .query.data = check, .is_from_init = login.is_from_init};
     int code = timeout_ms == 0

@@ -9,6 +9,7 @@
 #include "controller/act/steps/slots.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/inspection.h"
+#include "controller/diagnosis/nodes.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,
@@ -304,7 +305,7 @@ static bool is_known_as_silent(const struct core *core, const struct node_spec *
 {
     const uint32_t slot = core != NULL ? record_find(&core->record, node->name) : NO_NODE;
     return slot != NO_NODE && strcmp(core->record.nodes[slot].spec.host, node->host) == 0 &&
-           core->record.nodes[slot].spec.port == node->port && core_host_is_silent(core, slot);
+           core->record.nodes[slot].spec.port == node->port && node_is_silent(core, slot);
 }
 
 void executor_check_managed(struct executor *executor, const struct spec *spec, const struct core *core,

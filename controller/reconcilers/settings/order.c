@@ -19,6 +19,7 @@
 #include "controller/reconcilers/settings/capacity.h"
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/settings/state.h"
+#include "controller/core/status.h"
 
 enum {
     CONTACT_PATIENCE_MS = 3000, /* A new leader has yet to hear the agents. */
@@ -282,7 +283,8 @@ static void begin_check(struct settings_state *state, const struct core *core)
     const char *name = core->record.nodes[order->node].spec.name;
     uint64_t asked_ms;
     const json_t *said = state->host->agent_settings(state->host->data, core, order->node, &asked_ms);
-    if (said == NULL && core->now_ms - order->runner.since_ms < CONTACT_PATIENCE_MS) {
+    if (said == NULL && !core_host_is_silent(core, order->node) &&
+        core->now_ms - order->runner.since_ms < CONTACT_PATIENCE_MS) {
         return;
     }
     if (said == NULL) {
