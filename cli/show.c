@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/problem_json.h"
 #include "cli/cli.h"
 
 enum { FINDING_TEXT_SIZE = 1024 };
@@ -67,16 +68,25 @@ static void show_finding(const json_t *finding)
     }
 }
 
+static bool follows_from(const json_t *finding, const json_t *cause)
+{
+    const json_t *its = json_object_get(finding, "cause");
+    return json_is_object(its) && strcmp(text_of(its, "reason_code"), text_of(cause, "reason_code")) == 0 &&
+           strcmp(text_of(its, "subject"), text_of(cause, "subject")) == 0;
+}
+
 /* The advice of a consequence would mislead, such as listen_addresses for a host without power. */
 static void show_cause(const json_t *cause, const json_t *findings)
 {
     char text[FINDING_TEXT_SIZE];
-    show_problem(stdout, cause);
+    bool has_error = false;
+    JSON_EACH (item, findings) {
+        has_error |= follows_from(item, cause) && strcmp(text_of(item, "level"), "error") == 0;
+    }
+    say_problem(stdout, has_error ? "error" : "warning", problem_decode(cause));
     say("  CONSEQUENCES:\n");
     JSON_EACH (item, findings) {
-        const json_t *its = json_object_get(item, "cause");
-        if (its != NULL && strcmp(text_of(its, "reason_code"), text_of(cause, "reason_code")) == 0 &&
-            strcmp(text_of(its, "subject"), text_of(cause, "subject")) == 0) {
+        if (follows_from(item, cause)) {
             say("  - %s: ", text_of(item, "level"));
             say_parts_at(stdout, 2, PROBLEM(.message = describe(item, text)));
         }

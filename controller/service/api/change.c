@@ -379,6 +379,11 @@ static void on_spec_checked(void *ctx, const struct finding *findings, unsigned 
     exchange->report = json_pack("{s:s, s:o, s:o, s:b}", "cluster", exchange->cluster, "changes",
                                  show_differences(core, exchange->spec), "findings",
                                  show_findings(findings, n), "applied", 0);
+    if (core != NULL && obstacle == NULL && n > 0) {
+        (void)json_object_set_new(
+            exchange->report, "causes",
+            show_causes(exchange->api, core, json_object_get(exchange->report, "findings")));
+    }
     section_report(exchange, is_conditional(exchange));
     if (argument_is_true(exchange, "dry_run")) {
         answer_json(exchange, 200, json_incref(exchange->report));

@@ -1907,6 +1907,7 @@ components:
         cluster: {type: string}
         changes: {type: array, items: {$ref: "#/components/schemas/Change"}}
         findings: {type: array, items: {$ref: "#/components/schemas/Finding"}}
+        causes: {type: array, items: {$ref: "#/components/schemas/Problem"}, description: As in a check.}
         applied: {type: boolean}
         settings: {$ref: "#/components/schemas/SettingsPlan"}
 
