@@ -8,6 +8,7 @@
 #include "cluster/skip_list.h"
 #include "controller/core/schema.h"
 #include "controller/service/daemon/pause_barrier.h"
+#include "controller/core/status.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
  * that is out of reach or silent keeps a `switch` from being done, so it is tried again; `pause`, `fence` and `veto` do
@@ -34,6 +35,8 @@ struct round {
     uint64_t id;
     enum hook_event event;
     bool needs_all;     /* It fails unless every controller answers. */
+    bool is_repeat;     /* The same command has failed before. */
+    nodeset readable;   /* When it began. */
     unsigned n_awaited; /* Answers that may still come. */
     unsigned n_missing; /* Controllers that have not answered, those included that could not be asked. */
     struct raftlog_member missing[RAFTLOG_MEMBERS_MAX + 1];
@@ -134,6 +137,26 @@ static bool remove_missing(struct round *round, uint32_t controller_id)
     return true;
 }
 
+static nodeset find_readable(const struct core *core)
+{
+    nodeset readable = 0;
+    for (uint32_t i = 0; core != NULL && i < NODES_MAX; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        readable |= status.readable ? NODE_BIT(i) : 0;
+    }
+    return readable;
+}
+
+/* `replicas` is repeated until a lost controller is back, and all others would tell their frontends the same every few
+ * seconds. So a repeat lasts until its deadline, unless there is something new to tell. */
+static bool is_drawn_out(const struct round *round)
+{
+    return round->event == HOOK_REPLICAS && round->is_repeat &&
+           round->readable ==
+               find_readable(clusters_find(round->everywhere->options.clusters, round->cluster));
+}
+
 static void add_result(struct round *round, uint32_t controller_id, int code, const struct result *result)
 {
     if (!remove_missing(round, controller_id)) {
@@ -148,9 +171,8 @@ static void add_result(struct round *round, uint32_t controller_id, int code, co
         (void)snprintf(round->result.text, sizeof round->result.text, "%s", result->text);
         round->result.problem = result->problem;
     }
-    /* What happens once is not repeated by those who did it, so who was out of reach is soon asked again.
-     * Readers are worth no such haste: all would tell their frontends the same every few seconds. */
-    if (--round->n_awaited == 0 && (round->n_missing == 0 || round->event != HOOK_REPLICAS)) {
+    /* What happens once is not repeated by those who did it, so who was out of reach is soon asked again. */
+    if (--round->n_awaited == 0 && (round->n_missing == 0 || !is_drawn_out(round))) {
         conclude_round(round);
     }
 }
@@ -170,7 +192,7 @@ static void do_without_disconnected(struct round *round)
 static void on_timer(uv_timer_t *timer)
 {
     struct round *round = timer->data;
-    bool is_waiting = round->needs_all;
+    bool is_waiting = round->needs_all && (round->event != HOOK_REPLICAS || is_drawn_out(round));
     if (round->event == HOOK_PAUSE) { /* The others are holding clients. */
         do_without_disconnected(round);
     }
@@ -211,6 +233,8 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
     round->id = command->id;
     round->event = command->hook;
     round->needs_all = is_for_all;
+    round->is_repeat = core->hooks[command->hook].failures > 0;
+    round->readable = find_readable(core);
     (void)snprintf(round->cluster, sizeof round->cluster, "%s", core->cluster);
     round->n_missing = round->n_awaited = 1;
     round->missing[0].id = OURSELVES;
