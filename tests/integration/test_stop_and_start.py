@@ -114,3 +114,20 @@ def test_standbys_keep_running_beside_a_primary_that_cannot_be_stopped(site):
     db2.run("pgregent start main")
     assert expect_started(site)["pause"] is None
     db1.run("systemctl start pgregent-agent")
+
+
+@pytest.mark.on_request
+def test_a_host_that_is_off_delays_no_restart_stop_or_start(site):
+    db1, db2, db3 = site.machines
+    primary = site.wait_healthy(can_fail_over=True)
+    assert primary is not db3
+    with site.without_power(db3):
+        wait_for(lambda: "host_down" in db2.run("pgregent status --json"), "the host is known as down", every=0.5)
+        db2.run("timeout 60 pgregent stop --yes")
+        assert not any(machine.path(f"{machine.data}/postmaster.pid").exists() for machine in (db1, db2))
+        assert "db3" in db2.run("timeout 60 pgregent start", expect=1)
+        assert ask(site.application, f"{POOLED_DSN} host={db1.address}", "SELECT txid_current()")
+        db2.run("pgregent node drain db3 --wait")
+        assert "is complete" in db2.run("pgregent restart --yes")
+    db2.run("pgregent node drain db3 --undo")
+    assert site.wait_healthy(can_fail_over=True) is primary

@@ -7,6 +7,7 @@
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/steps.h"
 #include "controller/reconcilers/runner/conflicts.h"
+#include "controller/core/status.h"
 
 enum {
     PATIENCE_MS = 30000,           /* For a failover to end, and for the standbys to connect. */
@@ -176,6 +177,7 @@ static bool handle_next(struct round *round, nodeset nodes, routine step)
                is_primary ? "primary" : "standby", node_name(core, shutdown->node));
     log_info("shutdown.step", "cluster=%s node=%s msg=\"%s\"", core->cluster, node_name(core, shutdown->node),
              round->runner->waits_for);
+    shutdown->was_silent = core_host_is_silent(core, shutdown->node);
     job_run(&round->runner->job, step, shutdown->node, LONG_PATIENCE_MS, is_stop);
     return true;
 }
@@ -188,8 +190,9 @@ static bool note_result(struct round *round)
     const uint32_t node = shutdown->node;
     const bool is_stop = round->state.phase == SHUTDOWN_STOPPING,
                has_failed = round->runner->job.code != ERR_OK;
-    if (node == NO_NODE || (has_failed && !is_stop && fitness_is_starting_up(core, node) &&
-                            core->now_ms - round->runner->since_ms < LONG_PATIENCE_MS)) {
+    if (node == NO_NODE || (is_stop && round->runner->job.code == ERR_CANCELED) ||
+        (has_failed && !is_stop && fitness_is_starting_up(core, node) &&
+         core->now_ms - round->runner->since_ms < LONG_PATIENCE_MS)) {
         runner_retry_after(round->runner, has_failed ? RETRY_MS : 0);
         return !has_failed;
     }
@@ -343,6 +346,21 @@ static void reset(void *self, bool is_continued)
     shutdown->handled = shutdown->failed = 0;
 }
 
+/* A session on a host that is lost meanwhile would wait until the deadline. The stop begins again without one. */
+static void watch(void *self, const struct core *core)
+{
+    struct shutdown *shutdown = self;
+    struct shutdown_state state;
+    if (shutdown->runner.job.action == NULL || shutdown->node == NO_NODE || shutdown->was_silent ||
+        !core_host_is_silent(core, shutdown->node)) {
+        return;
+    }
+    shutdown_state_load(shutdown->runner.job.host, core, &state);
+    if (state.phase == SHUTDOWN_STOPPING) {
+        job_cancel(&shutdown->runner.job, "its host does not answer");
+    }
+}
+
 static void take_round(void *self, const struct core *core)
 {
     struct shutdown *shutdown = self;
@@ -363,4 +381,5 @@ static void take_round(void *self, const struct core *core)
     }
 }
 
-const struct operation shutdown_operation = {.mark = find_mark, .reset = reset, .step = take_round};
+const struct operation shutdown_operation = {
+    .mark = find_mark, .reset = reset, .watch = watch, .step = take_round};

@@ -11,6 +11,7 @@ struct shutdown {
     bool is_asking; /* The request that is being made is our own. */
     /* Progress in one term with one command. */
     uint32_t node;         /* Of the job; NO_NODE: it is a request. */
+    bool was_silent;       /* That node's host, when the job began. */
     nodeset handled;       /* Stopped or started, or tried in vain. */
     nodeset failed;        /* The latter. */
     char error[TEXT_SIZE]; /* About the first node that failed. */

@@ -348,8 +348,13 @@ void run_restart_standby(struct action *action, int step)
 void run_stop_node(struct action *action, int step)
 {
     enum { START, CHECKPOINT, UNCLAIMED, STOP, STOPPED, IS_UP, IS_DOWN };
+    enum { LOGIN_MS = 10000 };
     switch (step) {
     case START:
+        if ((action->silent & NODE_BIT(action->command.node)) != 0) {
+            action_go(action, STOP); /* A login would wait until the deadline. Its agent may answer. */
+            return;
+        }
         action_rescue(action, UNCLAIMED);
         action_call(action, run_claim, CHECKPOINT);
         return;
@@ -372,8 +377,9 @@ void run_stop_node(struct action *action, int step)
         return;
     case STOPPED:
         if (hooks_succeeded(action)) {
+            const struct pg_target target = action_target(action, action->spec, action->executor->probe_name);
             action_rescue(action, IS_DOWN);
-            action_open(action, action->spec, IS_UP);
+            action_open_target(action, &target, LOGIN_MS, IS_UP);
         }
         return;
     case IS_UP:
