@@ -128,7 +128,7 @@ static int apply(struct cli *cli, const char *specification)
         suggest_wait(cli, cluster);
     }
     if (cli->options[OPTION_WAIT] != NULL) {
-        exit_code = wait_for_cluster(cli, cluster, NULL, GOAL_IDLE);
+        exit_code = wait_for_cluster(cli, cluster, NULL, GOAL_SETTLED);
         if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
             say("the specification of %s is in effect\n", cluster);
         }

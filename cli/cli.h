@@ -219,9 +219,10 @@ bool agrees_to_continue(void);
 
 /* --- wait.c. The waits return an exit code, after a message unless it is EXIT_DONE. */
 
-enum goal { GOAL_IDLE, GOAL_STREAMING, GOAL_DRAINED, GOAL_FENCED };
+/* GOAL_SETTLED is GOAL_IDLE without the repairs that wait for a lost host. */
+enum goal { GOAL_IDLE, GOAL_SETTLED, GOAL_STREAMING, GOAL_DRAINED, GOAL_FENCED };
 
-/* @node is NULL for GOAL_IDLE, which is about the whole cluster. */
+/* @node is NULL for the first two, which are about the whole cluster. */
 int wait_for_cluster(struct cli *cli, const char *cluster, const char *node, enum goal goal);
 int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const char *event);
 /* Unless --wait was given, says how to follow what has just started. */

@@ -246,9 +246,10 @@ static int move(struct cli *cli, const char *target)
                                          .poll_ms = POLL_MS};
     exit_code = follow_operation(&watch.following);
     exit_code = exit_code == EXIT_DONE ? conclude(&watch) : exit_code;
+    const bool is_planned = strcmp(text_of(watch.recovery, "kind"), "switchover") == 0;
     json_decref(watch.recovery);
     if (exit_code == EXIT_DONE && cli->options[OPTION_WAIT] != NULL) {
-        exit_code = wait_for_cluster(cli, cli->arguments[0], NULL, GOAL_IDLE);
+        exit_code = wait_for_cluster(cli, cli->arguments[0], NULL, is_planned ? GOAL_SETTLED : GOAL_IDLE);
     }
     return exit_code;
 }

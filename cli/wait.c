@@ -11,7 +11,10 @@ enum {
     STALL_MAX_MS = 60000,
     ERROR_MAX_MS = 10000, /* Time for a few retries. */
     PROGRESS_EVERY_MS = 5000,
+    WARN_AFTER_MS = 5000, /* Without progress. */
 };
+
+#define HAS_SHOWN_PROBLEM "" /* A key of wait.told. */
 
 enum progress {
     PROGRESS_DONE,
@@ -56,6 +59,17 @@ static enum progress judge_repair(const json_t *cluster, const json_t *node)
     return PROGRESS_RUNNING;
 }
 
+static bool is_on_lost_host(const json_t *cluster, const json_t *node)
+{
+    JSON_EACH (item, json_object_get(cluster, "problems")) {
+        if (strcmp(text_of(item, "reason_code"), REASON_HOST_DOWN) == 0 &&
+            strcmp(text_of(item, "node"), text_of(node, "name")) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum progress judge_node(const struct wait *wait, const json_t *cluster, const json_t *node)
 {
     bool is_primary = strcmp(text_of(node, "name"), text_of(cluster, "primary")) == 0;
@@ -65,7 +79,11 @@ static enum progress judge_node(const struct wait *wait, const json_t *cluster, 
     switch (wait->goal) {
     case GOAL_DRAINED: return is_set(node, "sync") ? PROGRESS_PENDING : PROGRESS_DONE;
     case GOAL_FENCED: return PROGRESS_DONE; /* As soon as the leader is no longer busy. */
+    case GOAL_SETTLED:
     case GOAL_IDLE:
+        if (wait->goal == GOAL_SETTLED && is_on_lost_host(cluster, node)) {
+            return PROGRESS_DONE;
+        }
         /* Nothing is under way for a node that is fenced, held, or down without a repair. */
         if ((strcmp(text_of(node, "role"), "fenced") == 0 && !has_duty) || is_set(node, "held")) {
             return PROGRESS_DONE;
@@ -102,8 +120,13 @@ static bool tell_problems(const struct wait *wait, const json_t *cluster)
         }
         bool is_error = strcmp(level, "error") == 0;
         has_error |= is_error;
-        if (is_error && is_new(wait, message)) {
+        /* A lost host, for example, is only a warning. */
+        const bool may_be_obstacle = strcmp(level, "warning") == 0 &&
+                                     !json_is_object(json_object_get(item, "cause")) &&
+                                     following_has_stalled(&wait->following, WARN_AFTER_MS);
+        if ((is_error || may_be_obstacle) && is_new(wait, message)) {
             show_problem(stderr, item);
+            (void)is_new(wait, HAS_SHOWN_PROBLEM);
         } else if (strcmp(level, "notice") == 0 && may_be_work(text_of(item, "reason_code")) &&
                    is_new(wait, message)) {
             say_in(stderr, COLOR_NONE, "%s\n", message);
@@ -194,6 +217,9 @@ static int look(struct following *following, json_t *answer)
     const enum progress progress = wait->judge(wait, answer);
     wait->sound_ms = progress != PROGRESS_ERROR ? clock_now_ms() : wait->sound_ms;
     if (progress == PROGRESS_DONE) {
+        if (json_object_get(wait->told, HAS_SHOWN_PROBLEM) != NULL) {
+            say_in(stderr, COLOR_NONE, "the wait is over; the problems above may have passed\n");
+        }
         return EXIT_DONE;
     }
     if (progress == PROGRESS_FAILED) {

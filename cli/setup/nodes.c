@@ -21,7 +21,7 @@ static int report(struct cli *cli, const struct spec_change *change, bool is_cha
         return EXIT_DONE;
     }
     return change->members != NULL ? wait_for_cluster(cli, change->cluster, change->node, GOAL_STREAMING)
-                                   : wait_for_cluster(cli, change->cluster, NULL, GOAL_IDLE);
+                                   : wait_for_cluster(cli, change->cluster, NULL, GOAL_SETTLED);
 }
 
 /* A host that comes back gets its certificates back, since the checks need its agent. */
