@@ -99,7 +99,9 @@ void show_progress(FILE *out, const json_t *node)
     const char *phase = text_of(progress, "phase");
     const int64_t bytes = number_of(progress, "bytes"), total = number_of(progress, "total_bytes");
     const long long left_s = number_of(progress, "remaining_seconds");
-    if (!json_is_object(progress)) {
+    /* The agent's last report can be older than the controllers' probes. */
+    if (!json_is_object(progress) ||
+        (is_set(node, "streaming") && strcmp(text_of(node, "duty"), "none") == 0)) {
         return;
     }
     /* The agent calls every rejoin a rewind, also one that only starts the server. */

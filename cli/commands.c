@@ -262,7 +262,7 @@ const struct command operation_commands[] = {
          "Asks for confirmation on a terminal. With --accept-data-loss, or if the primary is up, a script needs --yes."},
     {.name = "pause",
      .purpose = PURPOSE_OPERATE,
-     .arguments = "[CLUSTER]",
+     .arguments = "[CLUSTER] --reason TEXT",
      .most = 1,
      .find_omission = change_without_arguments,
      .options = OPTIONS(USE(REASON), USE(FOR)),
@@ -325,7 +325,8 @@ const struct command operation_commands[] = {
      .run = run_check,
      .summary = "check the prerequisites, and show how to fix what is missing",
      .more = "Prints the problems by their cause, and a summary.\n"
-             "Exits with 3 if there are errors; warnings do not count."},
+             "Exits with 3 if there are errors; warnings do not count.\n"
+             "It does not say whether the cluster serves or could fail over now: \"pgregent status\" does."},
     {.name = "apply",
      .purpose = PURPOSE_CONFIGURE,
      .arguments = "-f FILE",

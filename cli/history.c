@@ -58,6 +58,11 @@ static void show_summary(const json_t *recovery)
     }
     say("  writes stopped: %s\n", recovery_outage(recovery, outage));
     say("  acknowledged commits lost: %s\n", recovery_loss(recovery));
+    if (is_set(recovery, "accept_loss") && !is_set(recovery, "restore") &&
+        *text_of(recovery, "loss") != '\0') {
+        say("  accepted loss: ");
+        say_lines(stdout, text_of(recovery, "loss"));
+    }
 }
 
 static void show_recovery(const json_t *recovery)
@@ -72,8 +77,10 @@ static void show_recovery(const json_t *recovery)
     show_member(recovery, "again", is_set(recovery, "rolled_back") ? "rollback reason" : "retried because");
     show_member(recovery, "operator", "requested by");
     show_member(recovery, "old_primary", "from");
-    show_member(recovery, "new_primary", "to");
-    show_member(recovery, "switch_lsn", "switch LSN");
+    if (!is_set(recovery, "rolled_back") && !is_set(recovery, "restart")) { /* Otherwise no timeline began. */
+        show_member(recovery, "new_primary", "to");
+        show_member(recovery, "switch_lsn", "switch LSN");
+    }
     show_member(recovery, "arithmetic", *text_of(recovery, "loss") != '\0' ? "standbys" : "safe because");
     show_member(recovery, "skip_hooks", "skipped hooks");
     show_member(recovery, "loss", "accepted loss");

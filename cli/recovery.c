@@ -17,11 +17,11 @@ const char *recovery_step_meaning(const json_t *recovery, const char *step)
     static const struct {
         const char *step, *meaning, *in_place;
     } steps[] = {
-        {"begun", "started", "started"},
-        {"revoked", "standbys detached", "primary stopped"},
+        {"begun", "started", "return to the same primary started"},
+        {"revoked", "standbys detached", "standbys detached"},
         {"chosen", "new primary chosen", "same primary kept"},
-        {"promoting", "promotion requested", "start requested"},
-        {"promoted", "new primary promoted", "primary started"},
+        {"promoting", "promotion requested", "primary being put back in service"},
+        {"promoted", "new primary promoted", "primary runs"},
         {"committed", "writes accepted again", "writes accepted again"},
         {"closed", "finished", "finished"},
     };

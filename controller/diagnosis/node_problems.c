@@ -309,8 +309,15 @@ static void report_node(struct report *report, uint32_t slot)
         return; /* It is down on purpose, and the operation reports its own problems. */
     }
     if (node->fenced) {
+        const bool is_off = node_is_silent(core, slot);
+        if (is_off) {
+            report_silent_under_repair(report, slot);
+        }
         add(report, REPORT_NOTICE, slot,
-            PROBLEM(.code = REASON_NODE_FENCED, .message = PHRASE("%s is fenced and refuses clients", name),
+            PROBLEM(.code = REASON_NODE_FENCED,
+                    .message = PHRASE(is_off ? "%s is to be fenced, but pgregent cannot reach it"
+                                             : "%s is fenced and refuses clients",
+                                      name),
                     .hint =
                         PHRASE("Run \"pgregent node unfence %s %s\" to undo this.", report->cluster, name)));
     } else if (record_find_hold(report->record, slot) != NULL) {

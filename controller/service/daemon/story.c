@@ -9,6 +9,7 @@
 #include "cluster/reasons.h"
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/hooks.h"
 
 enum {
     /* An older entry is being replayed after a restart, and is not news. */
@@ -457,7 +458,9 @@ static void tell_switched(const struct core *core, const struct result *result)
 {
     char names[NAMES_SIZE] = "";
     for (unsigned i = 0; i < result->n_hooks; i++) {
-        add_name(names, sizeof names, result->hooks[i].name);
+        if (!hook_is_unconfirmed(&result->hooks[i])) {
+            add_name(names, sizeof names, result->hooks[i].name);
+        }
     }
     if (names[0] != '\0') {
         tell(core, LOG_LEVEL_INFO, "clients.switched", core->record.primary,
