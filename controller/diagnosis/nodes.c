@@ -141,7 +141,7 @@ unsigned nodes_count_able(const struct core *core)
     return n;
 }
 
-enum repair_state node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
 {
     const struct record *record = &core->record;
     const struct node *node = &record->nodes[slot];

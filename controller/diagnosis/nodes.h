@@ -37,8 +37,8 @@ bool node_is_silent(const struct core *core, uint32_t slot);
 unsigned nodes_count_able(const struct core *core);
 
 /* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
-enum repair_state { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
+enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
 /* @ret_failure: why the last attempt failed, or "". */
-enum repair_state node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
+enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
 
 #endif

@@ -9,7 +9,6 @@
 #include "controller/act/steps/slots.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/inspection.h"
-#include "controller/diagnosis/nodes.h"
 
 enum {
     NODE_TIMEOUT_MS = 5000,
@@ -297,25 +296,17 @@ static struct action *new_check(struct executor *executor, const struct settings
 void executor_check(struct executor *executor, const struct spec *spec, bool is_leading, executor_check_cb cb,
                     void *data)
 {
-    executor_check_managed(executor, spec, NULL, is_leading, cb, data);
-}
-
-/* The specification may give the node another address. */
-static bool is_known_as_silent(const struct core *core, const struct node_spec *node)
-{
-    const uint32_t slot = core != NULL ? record_find(&core->record, node->name) : NO_NODE;
-    return slot != NO_NODE && strcmp(core->record.nodes[slot].spec.host, node->host) == 0 &&
-           core->record.nodes[slot].spec.port == node->port && node_is_silent(core, slot);
+    executor_check_managed(executor, spec, NULL, 0, is_leading, cb, data);
 }
 
 void executor_check_managed(struct executor *executor, const struct spec *spec, const struct core *core,
-                            bool is_leading, executor_check_cb cb, void *data)
+                            nodeset silent, bool is_leading, executor_check_cb cb, void *data)
 {
     struct action *action = new_check(executor, &spec->settings, run_preflight, CHECK_DEADLINE_MS, cb, data);
     for (unsigned i = 0; i < spec->n_nodes; i++) {
         action->record.nodes[i].spec = spec->nodes[i];
-        action->silent |= is_known_as_silent(core, &spec->nodes[i]) ? NODE_BIT(i) : 0;
     }
+    action->silent = silent;
     /* Not the stamp's: a server that was restored from a backup has an old one. */
     action->command.epoch = core != NULL && core->record.adopted ? core->record.epoch : 0;
     action->is_leading = is_leading;

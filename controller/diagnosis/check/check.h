@@ -61,10 +61,10 @@ typedef void (*executor_check_cb)(void *data, const struct finding *findings, un
 void executor_check(struct executor *executor, const struct spec *spec, bool is_leading, executor_check_cb cb,
                     void *data);
 
-/* The same for a cluster that is managed: hooks compare its epoch with the last one they served, and silent hosts
- * are hardly waited for. @core NULL: it is not. */
+/* The same for a cluster that is managed: hooks compare its epoch with the last one they served, and the nodes of @spec
+ * in @silent are hardly waited for. @core NULL: it is not. */
 void executor_check_managed(struct executor *executor, const struct spec *spec, const struct core *core,
-                            bool is_leading, executor_check_cb cb, void *data);
+                            nodeset silent, bool is_leading, executor_check_cb cb, void *data);
 
 enum login_outcome { LOGIN_UNKNOWN, LOGIN_ADMITTED, LOGIN_NO_PASSWORD, LOGIN_NO_ENTRY, LOGIN_BAD_PASSWORD };
 

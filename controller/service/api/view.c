@@ -20,7 +20,7 @@ static json_t *show_repair(const struct core *core, uint32_t slot)
                                         [REPAIR_RETRYING] = "retrying",
                                         [REPAIR_FAILED] = "failed"};
     const char *failure;
-    enum repair_state repair = node_repair(core, slot, &failure);
+    enum repair repair = node_repair(core, slot, &failure);
     return repair == REPAIR_NONE ? json_null() : json_string(names[repair]);
 }
 

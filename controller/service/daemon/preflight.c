@@ -8,6 +8,7 @@
 #include "cluster/reasons.h"
 #include "controller/core/schema.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/quorum.h"
 
 /* First this controller looks, then all others at the same time. Mostly they see the same, and say nothing
@@ -33,6 +34,25 @@ struct preflight {
     uint64_t deadline_ms; /* uv_now() */
     uv_timer_t timer;     /* Runs while others are asked. */
 };
+
+/* The specification may give a node another address. */
+static bool is_known_as_silent(const struct core *core, const struct node_spec *node)
+{
+    const uint32_t slot = core != NULL ? record_find(&core->record, node->name) : NO_NODE;
+    return slot != NO_NODE && strcmp(core->record.nodes[slot].spec.host, node->host) == 0 &&
+           core->record.nodes[slot].spec.port == node->port && node_is_silent(core, slot);
+}
+
+static void check_here(const struct preflights *preflights, const struct spec *spec, bool is_leading,
+                       executor_check_cb cb, void *data)
+{
+    const struct core *core = clusters_find(preflights->clusters, spec->settings.cluster);
+    nodeset silent = 0;
+    for (unsigned i = 0; i < spec->n_nodes; i++) {
+        silent |= is_known_as_silent(core, &spec->nodes[i]) ? NODE_BIT(i) : 0;
+    }
+    executor_check_managed(preflights->executor, spec, core, silent, is_leading, cb, data);
+}
 
 /* --- At the leader. */
 
@@ -202,8 +222,7 @@ void preflight_start(struct preflights *preflights, const struct spec *spec, exe
     preflights->running = it;
     (void)uv_timer_init(preflights->loop, &it->timer);
     it->timer.data = it;
-    executor_check_managed(preflights->executor, spec,
-                           clusters_find(preflights->clusters, spec->settings.cluster), true, on_own, it);
+    check_here(preflights, spec, true, on_own, it);
 }
 
 void preflight_stop(struct preflights *preflights)
@@ -256,8 +275,6 @@ void preflight_take(struct preflights *preflights, uint32_t from_id, const char 
                fields_decode(&spec_schema, json_object_get(json, "spec"), &spec, &err) == ERR_OK) {
         struct visit *visit = allocate(sizeof *visit);
         *visit = (struct visit){.preflights = preflights, .leader_id = from_id, .id = id};
-        executor_check_managed(preflights->executor, &spec,
-                               clusters_find(preflights->clusters, spec.settings.cluster), false, on_asked,
-                               visit);
+        check_here(preflights, &spec, false, on_asked, visit);
     }
 }
