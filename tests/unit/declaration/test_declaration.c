@@ -241,7 +241,7 @@ static void test_only_what_the_server_uses_is_imported_from_patroni(void **state
         " \"hba\": [\"local all all peer\"]}");
     expect_json(left_out,
                 "[\"max_wal_senders (the server has another value)\","
-                " \"synchronous_commit (cannot be declared)\", \"pg_hba from rule 2 on (holds a secret)\","
+                " \"synchronous_commit (cannot be declared)\", \"pg_hba from rule 2 on (contains a secret)\","
                 " \"pg_ident from rule 1 on (the server has other rules)\"]");
 }
 
