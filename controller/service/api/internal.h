@@ -183,6 +183,9 @@ json_t *show_controllers(const struct api_source *source, const struct raftlog_s
 /* The one answer to "can it fail over now?" for status, explain and metrics. */
 void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret);
 
+/* As it was last accepted, though a recovery may delay its effect. For free(). */
+struct spec *specification_in_force(const struct record *record);
+
 /* The text of the specification in force, for free(), and a hash of that. NULL, with an empty @ret_revision: out of memory. */
 char *specification_text(const struct api_source *source, const struct core *core,
                          char ret_revision[REVISION_SIZE]);

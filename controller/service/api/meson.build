@@ -8,6 +8,6 @@ api = static_library('api', 'admissions.c', 'renewal.c',
   'api.c', 'arguments.c', 'backups.c', 'balancer.c', 'change.c', 'controllers.c', 'counters.c',
   'discarded.c', 'dispatch.c', 'drift.c', 'exchange.c', 'exposition.c', 'feed.c', 'history.c', 'maintenance.c',
   'metrics.c', 'openapi.c', 'passwords.c', 'poolers.c', 'reports.c', 'revocations.c', 'routes.c', 'server.c',
-  'settings.c', 'show.c', 'sites.c', 'stream.c', 'subscriber.c', 'view.c', openapi_files,
+  'settings.c', 'show.c', 'sites.c', 'specification.c', 'stream.c', 'subscriber.c', 'view.c', openapi_files,
   include_directories: root, dependencies: api_needs)
 api_dep = declare_dependency(link_with: api, dependencies: api_needs)
