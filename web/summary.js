@@ -144,7 +144,7 @@ function readinessFact({ failover_ready: { ready, reason, state, problem }, prob
         return fact("readiness", label, "warning", "Partly", problem ? problem.message : reason);
     }
     if (ready) {
-        return fact("readiness", label, "good", "Yes", reason && reason.replace(/^yes,? ?/, ""));
+        return fact("readiness", label, "good", "Yes", reason);
     }
     const hint = problem && !listed.some((it) => it.hint === problem.hint) && problem.hint;
     return fact("readiness", label, "error", "No",
