@@ -39,7 +39,7 @@ bool has_errors(const json_t *findings)
 /* Its lines have no label, so that SQL can be pasted. */
 static void show_script(const char *script)
 {
-    say("  HINT:\n");
+    say_hint(stdout, "Fix it as follows.");
     for (; *script != '\0'; script += strspn(script, "\n")) {
         size_t length = strcspn(script, "\n");
         say("    %.*s\n", (int)length, script);

@@ -713,7 +713,9 @@ static void test_apply_shows_the_difference_first(void **state)
                                           .what = "no replication role",
                                           .mend = "CREATE ROLE a;\nGRANT b;"};
     pgregent(world, EXIT_REFUSED, "check main");
-    expect_text(run.out.text, "error: pg4: no replication role\n  HINT:\n    CREATE ROLE a;\n    GRANT b;\n");
+    expect_text(
+        run.out.text,
+        "error: pg4: no replication role\n  HINT: Fix it as follows.\n    CREATE ROLE a;\n    GRANT b;\n");
     world->findings[0] = (struct finding){.node = "pg1", .level = FINDING_OK, .what = "wal_level is replica"};
     pgregent(world, EXIT_DONE, "check main");
     assert_string_equal(run.out.text, "cluster main: 1 check passed, 0 warnings, 0 errors\n");
