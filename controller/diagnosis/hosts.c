@@ -37,11 +37,7 @@ bool problem_find_host(const struct diagnosis_input *input, const json_t *elemen
     const struct problem problem = problem_decode(element);
     const char *node = json_text_at(element, "node"), *at = strchr(problem.subject, '@');
     node = strcmp(problem.code, "direct_route_failed") == 0 ? problem.subject : node;
-    /* The agents' check is one hook, and each of its lines begins with a node. */
-    char named[NAME_SIZE] = "";
-    if (*node == '\0' && sscanf(problem.message, "hook agent: %40[^:]:", named) == 1) {
-        node = named;
-    }
+    node = *node == '\0' ? json_text_at(element, "hook_node") : node;
     const uint32_t slot = *node == '\0' ? NO_NODE : record_find(record, node);
     if (strcmp(problem.code, REASON_CONTROLLER_DOWN) == 0 || strcmp(problem.code, "controller_silent") == 0 ||
         at != NULL) {

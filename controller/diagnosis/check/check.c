@@ -181,6 +181,10 @@ static void add_hook_finding(struct action *action, const char *hook, struct fin
 {
     struct finding *finding = finding_add(action, kind, NO_NODE, "hook %s: %.*s", hook, length, text);
     (void)snprintf(finding->subject, sizeof finding->subject, "%s", hook);
+    const char *first = PHRASE("%.*s", (int)strcspn(text, ":\n"), text);
+    if (*first != '\0' && record_find(&action->record, first) != NO_NODE) {
+        (void)text_format(finding->hook_node, sizeof finding->hook_node, "%s", first);
+    }
     if (kind.level == FINDING_ERROR) {
         finding_set_fix(finding, "Fix what the hook reports. The controller's log has its full output.");
     }

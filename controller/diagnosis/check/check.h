@@ -41,6 +41,7 @@ struct finding {
     unsigned effects; /* enum finding_effect. Not part of the schema. */
     char code[40];    /* Empty if it passed, or came from an earlier release. */
     char subject[HOOK_NAME_SIZE];
+    char hook_node[NAME_SIZE]; /* The node that a hook's line begins with. Not part of the schema. */
 };
 extern const struct schema finding_schema;
 

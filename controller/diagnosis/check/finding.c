@@ -47,5 +47,8 @@ json_t *finding_encode(const struct finding *finding)
                         finding->node[0] == '\0' ? json_null()
                                                  : fields_encode_text(finding->node, sizeof finding->node),
                         "what", json_object_get(json, "message"), "mend", json_object_get(json, "hint")));
+    if (finding->hook_node[0] != '\0') {
+        (void)json_object_set_new(json, "hook_node", json_string(finding->hook_node));
+    }
     return json;
 }

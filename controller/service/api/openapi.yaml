@@ -1887,6 +1887,7 @@ components:
         node: {$ref: "#/components/schemas/Text"}
         what: {type: string}
         mend: {type: string, nullable: true, description: How to fix it.}
+        hook_node: {type: string, description: The node that the line of a hook's check begins with.}
         cause:
           type: object
           nullable: true
