@@ -54,6 +54,7 @@ def test_agent_closes_connections_to_a_server_that_hangs_and_has_left_the_routes
     time.sleep(VERDICT_S)
     pg2.host.resume()
     assert who(reader) == "pg2", "it was still in the routes"
+    wait_for(group.is_whole, "pg2 is seen to answer again", every=0.2)
 
     pooler.databases.write_text(pooler.databases.read_text().replace(pg2.address, pg1.address))
     time.sleep(VERDICT_S)
