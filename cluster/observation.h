@@ -82,14 +82,14 @@ struct observation {
     char receiver_name[64];      /* application_name it uses; empty: not connected. */
     bool receiver_has_slot;
     bool replay_paused;
-    char replay_wait[40];            /* The wait event of its startup process. */
-    char locked_catalog[24];         /* One that logins need, and that replay has locked. */
-    uint64_t apply_delay_ms;         /* recovery_min_apply_delay. A controller of format 1 reports 0. */
-    bool replay_lag_known;           /* The same controller hears the primary, too. False from format 1. */
-    uint64_t replay_lag_ms;          /* The age of the oldest WAL that it has not replayed (health/lag.h). */
-    uint32_t synced_slots;           /* Failover slots that would survive its promotion. */
-    char stamp[STAMP_SIZE];          /* From the file, not the session (rule.stamp in docs/internals/protocol.md). */
-    bool settings_damaged;           /* pg_file_settings has errors: a reload would change nothing. */
+    char replay_wait[40];    /* The wait event of its startup process. */
+    char locked_catalog[24]; /* One that logins need, and that replay has locked. */
+    uint64_t apply_delay_ms; /* recovery_min_apply_delay. A controller of format 1 reports 0. */
+    bool replay_lag_known;   /* The same controller hears the primary, too. False from format 1. */
+    uint64_t replay_lag_ms;  /* The age of the oldest WAL that it has not replayed (health/lag.h). */
+    uint32_t synced_slots;   /* Failover slots that would survive its promotion. */
+    char stamp[STAMP_SIZE];  /* From the file, not the session (rule.stamp in docs/internals/protocol.md). */
+    bool settings_damaged;   /* pg_file_settings has errors: a reload would change nothing. */
     char pending_restart[TEXT_SIZE]; /* Settings that wait for a restart, comma-separated. */
     /* Empty unless it is known to lack data, or cannot read it: 'tablespace "cold" is empty or missing at /srv/cold'. */
     char missing_data[TEXT_SIZE];

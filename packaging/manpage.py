@@ -14,8 +14,9 @@ PROGRAMS = {
     "pgregentd": (8, "failover controller for PostgreSQL",
                   "A group of controllers agrees by Raft on which server is the primary, and replaces it when it "
                   "fails. pgregentd is one such controller. It normally runs as pgregentd.service.",
-                  "reference/configuration.md", {"/etc/pgregent/pgregent.yaml": "The configuration.",
-                                       "/var/lib/pgregent": "The Raft log. Never restore an older copy of it."}),
+                  "reference/configuration.md",
+                  {"/etc/pgregent/pgregent.yaml": "The configuration.",
+                   "/var/lib/pgregent": "The Raft log. Never restore an older copy of it."}),
     "pgregent-agent": (8, "start, stop, rewind and clone the local PostgreSQL server for pgregent",
                        "The agent runs as the PostgreSQL user on a database host and carries out the controllers' "
                        "node commands. It normally runs as pgregent-agent.service.",

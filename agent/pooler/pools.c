@@ -337,10 +337,11 @@ static void read_lists(const PGresult *result)
         }
     }
     if (n_skipped > pools.n_skipped) {
-        log_warning("pools.skipped",
-                    "count=%u name=%s reason_code=pool_name_unsupported hint=\"See docs/reference/pgbouncer.md.\" "
-                    "msg=\"PgBouncer cannot list the name of this role or database\"",
-                    n_skipped, skipped);
+        log_warning(
+            "pools.skipped",
+            "count=%u name=%s reason_code=pool_name_unsupported hint=\"See docs/reference/pgbouncer.md.\" "
+            "msg=\"PgBouncer cannot list the name of this role or database\"",
+            n_skipped, skipped);
     }
     pools.n_skipped = n_skipped;
 }

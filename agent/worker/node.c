@@ -151,9 +151,10 @@ static void verify_stamp(struct job *job, const struct stamp *stamp, bool is_run
     }
     /* A new standby carries the stamp of its source until `apply` has added it. */
     if (strcmp(stamp->node, job->node) != 0 && !(is_check(job) && is_running)) {
-        refuse_other_server(
-            job, TEXT("%s is stamped for node %s", job->data, stamp->node),
-            PHRASE(CHECK_DATA_DIR "; if it is a copy of %s, see \"Copies\" in docs/reference/agent.md.", stamp->node));
+        refuse_other_server(job, TEXT("%s is stamped for node %s", job->data, stamp->node),
+                            PHRASE(CHECK_DATA_DIR
+                                   "; if it is a copy of %s, see \"Copies\" in docs/reference/agent.md.",
+                                   stamp->node));
     }
 }
 

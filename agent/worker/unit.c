@@ -143,8 +143,9 @@ static bool manage(struct job *job, struct program *program)
         job_try_later(job,
                       PROBLEM(.code = "unit_not_permitted",
                               .message = TEXT("the agent may not start and stop %s", job->config->service),
-                              .hint = job->config->uses_sudo ? "Add the sudo rule from docs/reference/manual.md."
-                                                             : "Add the polkit rule from docs/reference/manual.md."));
+                              .hint = job->config->uses_sudo
+                                          ? "Add the sudo rule from docs/reference/manual.md."
+                                          : "Add the polkit rule from docs/reference/manual.md."));
     }
     return status == 0;
 }

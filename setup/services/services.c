@@ -221,7 +221,8 @@ static const char *controller_configuration(const struct setup *setup)
     const char *sslmode = setup->bundle.verifies ? "verify-full" : "require";
     struct text text;
     text_begin(&text);
-    text_add(&text, "# This host's controller. All keys: " PGREGENT_DOCDIR "/docs/reference/configuration.md\n\n");
+    text_add(&text,
+             "# This host's controller. All keys: " PGREGENT_DOCDIR "/docs/reference/configuration.md\n\n");
     text_add(&text, "name: %s\ndata_dir: " RAFT_DIR "\npeer: {listen: %s}\napi: {listen: %s}\n", name,
              listen_address(setup, PEER_PORT), listen_address(setup, API_PORT));
     text_add(&text,

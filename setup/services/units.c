@@ -96,17 +96,18 @@ static const char *server_drop_in(const struct setup *setup)
 {
     const char *unit_text = "", *owner = setup->host.owner;
     (void)account_run(&root_account, ARGUMENTS("systemctl", "cat", setup->host.service), &unit_text, NULL);
-    return text_printf(
-        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/reference/agent.md.\n"
-        "[Unit]\n"
-        "# At a shutdown, these stay up until the clients have moved away.\n"
-        "After=pgregentd.service pgregent-agent.service pgbouncer.service%s\n\n"
-        "[Service]\n%s"
-        "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
-        "ExecStop=\n"
-        "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT " --before-stop\n%s",
-        setup->bundle.vip == NULL ? "" : " pgregent-vip.service", crash_settings(unit_text), owner,
-        (unsigned)setup->postgres.gid, unit_stop_commands(unit_text));
+    return text_printf("# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR
+                       "/docs/reference/agent.md.\n"
+                       "[Unit]\n"
+                       "# At a shutdown, these stay up until the clients have moved away.\n"
+                       "After=pgregentd.service pgregent-agent.service pgbouncer.service%s\n\n"
+                       "[Service]\n%s"
+                       "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
+                       "ExecStop=\n"
+                       "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT
+                       " --before-stop\n%s",
+                       setup->bundle.vip == NULL ? "" : " pgregent-vip.service", crash_settings(unit_text),
+                       owner, (unsigned)setup->postgres.gid, unit_stop_commands(unit_text));
 }
 
 /* Only exit code 1 keeps PgBouncer from starting, so it still starts once pgregent is removed. Waiting for the route
@@ -114,7 +115,8 @@ static const char *server_drop_in(const struct setup *setup)
 static const char *pooler_drop_in(const struct setup *setup)
 {
     return text_printf(
-        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR "/docs/reference/agent.md.\n"
+        "# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR
+        "/docs/reference/agent.md.\n"
         "[Unit]\n"
         "After=pgregent-agent.service\n"
         "StartLimitIntervalSec=20s\n"

@@ -1,4 +1,4 @@
-"""Installs a bundle's certificates and replaces the group's CA on a real installation, as docs/reference/security.md says."""
+"""Installs a bundle's certificates and replaces the group's CA on real hosts, as docs/reference/security.md says."""
 import pytest
 
 from lab.guides import blocks

@@ -39,6 +39,7 @@ def test_each_section_that_a_test_types_exists():
 def test_output_is_compared_without_what_varies():
     shown = "db1  primary  0/3000060\n...\nwrites stopped for 1.2 s ... lost\n"
     guides.check_output(shown, "db1 primary 1/A0\nother\nwrites stopped for 900 ms and nothing was lost\n")
-    for printed in ("db2 primary 1/A0\nwrites stopped for 2 s; lost\n", "db1 standby 1/A0\nwrites stopped for 2 s; lost\n"):
+    for printed in ("db2 primary 1/A0\nwrites stopped for 2 s; lost\n",
+                    "db1 standby 1/A0\nwrites stopped for 2 s; lost\n"):
         with pytest.raises(AssertionError, match="primary"):
             guides.check_output(shown, printed)

@@ -67,7 +67,8 @@ def test_migration_from_patroni_loses_no_commit(lab):
     writer.wait_write(db1.address)
     inodes = [machine.path(f"{machine.data}/PG_VERSION").stat().st_ino for machine in machines]
 
-    install, pause, stop, init, join, verify = (script.replace("15-main", f"{postgres.version()}-main") for script in STEPS)
+    install, pause, stop, init, join, verify = (script.replace("15-main", f"{postgres.version()}-main")
+                                                for script in STEPS)
     for machine in machines:
         machine.run(install, typed="y\n")
     assert "Patroni is connected" in db1.run(init, expect=3)

@@ -1,4 +1,4 @@
-"""Each "cannot" of docs/reference/security.md has a test. Those that no other module has run here, on hosts from init."""
+"""Each "cannot" of docs/reference/security.md has a test. Those in no other module run here, on hosts from init."""
 import contextlib
 import http.client
 import json
@@ -196,7 +196,8 @@ def test_console_password_is_valid_only_on_its_host(site):
     assert "authentication failed" in refusal(db1.host, f"{other} host=127.0.0.1")
     assert "login rejected" in refusal(db2.host, f"{own} host={db1.address}")
     assert "login rejected" in refusal(db1.host, f"{own} host=127.0.0.1 dbname=app")
-    documented = re.search(r"^    (runuser .* pgbouncer)$", (ROOT / "docs/reference/security.md").read_text(), re.MULTILINE)
+    documented = re.search(r"^    (runuser .* pgbouncer)$", (ROOT / "docs/reference/security.md").read_text(),
+                           re.MULTILINE)
     assert "PgBouncer" in db1.run(f"cd /; {documented[1]}", "SHOW VERSION;")
 
 

@@ -49,7 +49,8 @@ def check_output(shown, printed):
         return ".*".join(map(re.escape, VARYING.split(" ".join(line.split()))))
 
     lines = [" ".join(line.split()) for line in printed.splitlines()]
-    missing = [line for line in shown.splitlines() if line.strip() and not any(map(re.compile(pattern(line)).match, lines))]
+    missing = [line for line in shown.splitlines()
+               if line.strip() and not any(map(re.compile(pattern(line)).match, lines))]
     if os.environ.get("PGREGENT_SHOW_OUTPUT"):
         print("--- printed:", printed, "--- shown by the guide, but not printed:", *missing, sep="\n", flush=True)
     else:

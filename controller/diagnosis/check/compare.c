@@ -174,11 +174,11 @@ static void judge_archive_gap(struct action *action)
     }
     if (!has_agents && archives(action, primary) &&
         strcmp(snapshot_row(snapshot_of(action, primary), "archive_mode").setting, "on") == 0) {
-        finding_set_fix(finding_add(action, FINDING(FINDING_WARNING, 0, .code = "archive_gap_possible"),
-                                    NO_NODE,
-                                    "archive_mode is on and the nodes have no agents, so a failover can leave"
-                                    " a gap in the WAL archive"),
-                        "Set up pgregent-agent, or use archive_mode = always. See docs/reference/archiving.md.");
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "archive_gap_possible"), NO_NODE,
+                        "archive_mode is on and the nodes have no agents, so a failover can leave"
+                        " a gap in the WAL archive"),
+            "Set up pgregent-agent, or use archive_mode = always. See docs/reference/archiving.md.");
     }
 }
 

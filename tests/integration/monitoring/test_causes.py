@@ -43,7 +43,8 @@ def save(site, browser, name):
 
 
 def expect_same_verdicts(site, browser):
-    words = {"accepting writes": "Accepted", "NOT accepting writes": "Blocked", "may not be accepting writes": "Unknown",
+    words = {"accepting writes": "Accepted", "NOT accepting writes": "Blocked",
+             "may not be accepting writes": "Unknown",
              "NOT accepting writes from some clients": "Blocked for some clients"}
 
     def compare():
@@ -139,11 +140,13 @@ def test_lost_host(site, browser):
 
     db2 = site.machines[1]
     checked = db2.run("pgregent check", expect=3)
-    assert re.findall(r"^(?:error|warning): (.*)", checked, re.MULTILINE) == ["the host of db1 is down or cut off"], checked
+    reported = re.findall(r"^(?:error|warning): (.*)", checked, re.MULTILINE)
+    assert reported == ["the host of db1 is down or cut off"], checked
     assert "listen_addresses" not in checked
     explained = db2.run("pgregent explain")
     assert "db1 can be repaired only when its host answers again" in explained
     assert not re.search(r"^db1 +db\d +up", explained, re.MULTILINE)
-    assert re.search(r"writes stopped: at most [\d.]+ s\n  acknowledged commits lost: none", db2.run("pgregent history"))
+    assert re.search(r"writes stopped: at most [\d.]+ s\n  acknowledged commits lost: none",
+                     db2.run("pgregent history"))
     for command in "history 1", "hooks", "events":
         assert re.search(r"frontend:db1 +switch .*unconfirmed", db2.run(f"pgregent {command}")), command
