@@ -7,6 +7,7 @@ import pytest
 from lab import postgres
 from lab.hosts import wait_for
 from lab.machines import Machine, wait_until_healthy
+from lab.procedures import STANDBY
 from test_quick_start import TOKEN
 
 SERVER = r"""
@@ -34,13 +35,6 @@ SET password_encryption = 'scram-sha-256';
 CREATE ROLE shipper LOGIN REPLICATION PASSWORD 'secret';
 CREATE ROLE app LOGIN PASSWORD 'secret';
 CREATE DATABASE app OWNER app;
-"""
-STANDBY = """
-systemctl stop {unit}
-rm -r {data}
-cd /
-runuser -u postgres -- pg_basebackup -d 'host=10.0.0.11 user=shipper password=secret' -D {data} -R -c fast --no-sync
-systemctl start {unit}
 """
 OWN_CERTIFICATE = """
 printf "ssl = on\\nssl_cert_file = '/etc/own.crt'\\nssl_key_file = '/etc/own.key'\\n" >>{etc}/postgresql.conf

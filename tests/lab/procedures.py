@@ -1,5 +1,14 @@
 """Steps that the tests of several guides share."""
 
+# Makes a host a standby of db1 as an operator would, before pgregent is set up.
+STANDBY = """
+systemctl stop {unit}
+rm -r {data}
+cd /
+runuser -u postgres -- pg_basebackup -d 'host=10.0.0.11 user=shipper password=secret' -D {data} -R -c fast --no-sync
+systemctl start {unit}
+"""
+
 
 def shell(variables):
     """Returns a function that pastes a block into a root shell which has the guide's @variables."""

@@ -5,6 +5,7 @@ from lab.client import Client
 from lab.guides import blocks, check_output, outputs
 from lab.installation import DSN, LEDGER, PASSWORD, TOKEN, ask, choose_version
 from lab.machines import Machine, wait_until_healthy
+from lab.procedures import STANDBY
 from lab.waits import wait_for
 from lab.writer import check
 
@@ -19,13 +20,6 @@ ROLES = f"""
 CREATE ROLE shipper LOGIN REPLICATION PASSWORD 'secret';
 CREATE ROLE app LOGIN PASSWORD '{PASSWORD}';
 CREATE DATABASE app OWNER app;
-"""
-STANDBY = """
-systemctl stop {unit}
-rm -r {data}
-cd /
-runuser -u postgres -- pg_basebackup -d 'host=10.0.0.11 user=shipper password=secret' -D {data} -R -c fast --no-sync
-systemctl start {unit}
 """
 
 
