@@ -41,8 +41,8 @@ def test_repair_of_a_standby(lab):
 
     rows = wait_for(lambda: db3.value("SELECT count(*) FROM ledger", dbname="app"), "db3 has rows", every=0.2)
     db3.run(f"systemctl stop {db3.unit}")
-    wait_for(lambda: "standby_down" in {problem["reason_code"] for problem in db1.status()["problems"]},
-             "db3 is down", every=0.5)
+    wait_for(lambda: {"standby_down", "server_stopped"} <= {each["reason_code"] for each in db1.status()["problems"]},
+             "the probes and the agent have both reported db3", every=0.5)
     check_output(*outputs("repair.md", "See whether a repair is running"),
                  db1.run(*blocks("repair.md", "See whether a repair is running"), expect=None))
     check_output(*outputs("repair.md", "The node is down, or does not follow the primary"),
