@@ -240,3 +240,13 @@ groups:
         annotations:
           summary: A certificate on {{ $labels.node }} of {{ $labels.cluster }} expires within 30 days
           description: Run "pgregent rotate certificates" on the host that has the CA.
+
+      - alert: PgregentNodeDiskAlmostFull
+        expr: >-
+          min by (job, cluster, node) (pgregent_node_disk_free_bytes / pgregent_node_disk_size_bytes
+          and on (job, instance) pgregent_leader == 1) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The data disk of {{ $labels.node }} in {{ $labels.cluster }} is over 90 % full
+          description: Free space or enlarge it. The other nodes hold the same data, so a failover may not help.

@@ -558,3 +558,22 @@ tests:
             exp_annotations:
               summary: A certificate on pg2 of main expires within 30 days
               description: Run "pgregent rotate certificates" on the host that has the CA.
+
+  - name: PgregentNodeDiskAlmostFull
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x17
+      - series: pgregent_node_disk_size_bytes{job="pgregent",instance="c1",cluster="main",node="db2"}
+        values: 1000x17
+      - series: pgregent_node_disk_free_bytes{job="pgregent",instance="c1",cluster="main",node="db2"}
+        values: 100x9 99x7
+    alert_rule_test:
+      - {eval_time: 14m30s, alertname: PgregentNodeDiskAlmostFull}
+      - eval_time: 15m
+        alertname: PgregentNodeDiskAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main, node: db2}
+            exp_annotations:
+              summary: The data disk of db2 in main is over 90 % full
+              description: Free space or enlarge it. The other nodes hold the same data, so a failover may not help.

@@ -23,6 +23,18 @@ static void report_progress(const struct contact *contact, struct reconciler_rep
                  (double)json_count_at(contact->progress, "total_bytes"));
 }
 
+static void report_disk(const struct contact *contact, struct reconciler_report *report)
+{
+    if (contact->news.total_bytes != 0) {
+        report_gauge(report, "pgregent_node_disk_free_bytes",
+                     "Free space on the disk of the node's data directory.",
+                     json_pack("{s:s}", "node", contact->name), (double)contact->news.free_bytes);
+        report_gauge(report, "pgregent_node_disk_size_bytes",
+                     "The size of the disk of the node's data directory.",
+                     json_pack("{s:s}", "node", contact->name), (double)contact->news.total_bytes);
+    }
+}
+
 static void report_server(const struct contact *contact, const struct core *core, uint32_t node,
                           struct reconciler_report *report)
 {
@@ -232,6 +244,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         }
         if (contact->has_answered) {
             report_server(contact, core, i, report);
+            report_disk(contact, report);
             report_pooler(contact, report);
             report_barrier(contact, report);
         }
