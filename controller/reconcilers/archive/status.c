@@ -6,6 +6,7 @@
 
 enum {
     STALLED_AFTER_MS = 60000, /* An archive command that hangs never counts as failed. */
+    ORDINARY_BACKLOG_SEGMENTS = 4,
     LINE_SIZE = 512,
 };
 
@@ -128,15 +129,18 @@ bool archive_bars_switchover(const struct core *core, const struct archiver *arc
     /* A standby is only sure to have the segments within wal_keep_size. The shutdown completes one more. */
     bool can_catch_up =
         has_agent && (archiver->waiting + 2) * archiver->segment_bytes <= archiver->keep_bytes;
-    if (archiver->mode != ARCHIVE_ON || !is_stalled(archiver) || can_catch_up) {
+    bool is_behind = is_stalled(archiver) || archiver->waiting > ORDINARY_BACKLOG_SEGMENTS;
+    if (archiver->mode != ARCHIVE_ON || !is_behind || can_catch_up) {
         return false;
     }
     const char *primary = core->record.nodes[core->record.primary].spec.name;
     problem_keep(ret_why,
                  PROBLEM(.code = "archive_stalled", .subject = primary,
                          .message = PHRASE(
-                             "WAL archiving is %s on %s, and a switchover would leave a gap in the archive",
+                             "WAL archiving is %s on %s, and a switchover could leave a gap in the archive",
                              archiver->is_failing ? "failing" : "behind", primary),
-                         .hint = "Fix archive_command, or accept the gap with --skip-hook archive."));
+                         .hint = PHRASE("%s, or accept the risk with --skip-hook archive.",
+                                        archiver->is_failing ? "Fix archive_command"
+                                                             : "Wait until it has caught up")));
     return true;
 }

@@ -131,6 +131,17 @@ static unsigned count_promised(const struct planner *it, const struct slot_view 
     return n;
 }
 
+/* The primary would be rewound to its last checkpoint, and its successor has to archive what it has not. A copy that
+ * has lost some of that WAL already, as at its limit, cannot prevent a gap and moves on. */
+static uint64_t find_needed_by_primary(const struct planner *it, const struct slot *copy)
+{
+    const uint64_t redo = it->world->views[it->record->primary]->redo_lsn,
+                   unarchived = it->world->unarchived_lsn;
+    const bool has_unarchived =
+        copy != NULL && unarchived != 0 && copy->lsn < unarchived + it->view.segment_bytes;
+    return has_unarchived && unarchived < redo ? unarchived : redo;
+}
+
 /* After a promotion of this standby, @peer finds the WAL that it needs here, even if it was down meanwhile. */
 static void keep_peer_copy(struct planner *it, uint32_t peer, const char *name)
 {
@@ -148,9 +159,8 @@ static void keep_peer_copy(struct planner *it, uint32_t peer, const char *name)
         return;
     }
     const struct slot *original = slot_view_find(primary, name);
-    /* The primary itself would be rewound to its last checkpoint. */
     uint64_t lsn = peer != it->record->primary ? (original != NULL ? original->lsn : 0)
-                   : slot_view_serves_slots(primary, &it->record->settings) ? primary->redo_lsn
+                   : slot_view_serves_slots(primary, &it->record->settings) ? find_needed_by_primary(it, copy)
                                                                             : 0;
     if (lsn == 0) {
         drop(it, copy, NULL);

@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
+#include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/slots/carried.h"
 #include "controller/reconcilers/slots/pace.h"
 #include "controller/reconcilers/slots/round.h"
@@ -79,12 +80,17 @@ static void build_world(const struct cluster *cluster, const struct record *reco
                         struct carried *ret_carried, struct slots_world *ret_world)
 {
     carried_decode(cluster->host->memo(cluster->host->data, cluster->name, MEMO), record, ret_carried);
-    *ret_world = (struct slots_world){.record = record,
-                                      .carried = ret_carried,
-                                      .streaming = cluster->streaming,
-                                      .is_memo_current = cluster->is_memo_current,
-                                      .now_ms = now_ms(cluster),
-                                      .wall_ms = cluster->wall_ms};
+    struct archive_progress archive;
+    progress_read(cluster->host->memo(cluster->host->data, cluster->name, ARCHIVE_MEMO), &archive);
+    *ret_world = (struct slots_world){
+        .record = record,
+        .unarchived_lsn =
+            archive.segment_bytes == 0 ? 0 : progress_first_open(&archive) * archive.segment_bytes,
+        .carried = ret_carried,
+        .streaming = cluster->streaming,
+        .is_memo_current = cluster->is_memo_current,
+        .now_ms = now_ms(cluster),
+        .wall_ms = cluster->wall_ms};
     (void)memcpy(ret_world->upstreams, cluster->upstreams, sizeof ret_world->upstreams);
     for (uint32_t i = 0; cluster->epoch == record->epoch && i < NODES_MAX; i++) {
         const struct watch *watch = &cluster->watches[i];

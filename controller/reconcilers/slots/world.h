@@ -16,6 +16,7 @@ struct slots_world {
     nodeset unsynchronized; /* Standbys whose slot synchronization worker has been missing for a while. */
     uint32_t upstreams[NODES_MAX]; /* Where each standby streams from; NO_NODE: nowhere. */
     bool is_memo_current;          /* This leader has updated it, so a slot that it lacks is new. */
+    uint64_t unarchived_lsn; /* Where the WAL begins that the archive may lack; 0: nothing is archived. */
     uint64_t now_ms;
     int64_t wall_ms;
 };

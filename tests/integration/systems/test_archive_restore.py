@@ -158,3 +158,34 @@ def test_a_command_that_refuses_duplicates_does_not_stop_archiving(lab, servers)
     assert (gap["first"], gap["last"], gap["files"]) == (duplicate, duplicate, 1)
     assert late in os.listdir(archive)
     group.stop()
+
+
+@pytest.mark.on_request
+def test_a_backlog_beyond_wal_keep_size_survives_a_failover(lab, servers):
+    pg1, pg2, pg3 = servers
+    archive = lab.directory / "archive"
+    archive.mkdir()
+    postgres.give(archive)
+    for server in servers:
+        server.configure(wal_keep_size=0)
+    group = start_archiving(lab, servers, lambda _: f"cp %p {archive}/%f")
+    assert wait_archived(group, pg1) is None
+
+    def find_copy(standby, name):
+        return standby.value("SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = %s", [name])
+
+    for standby in (pg2, pg3):
+        wait_for(lambda standby=standby: find_copy(standby, "pgregent_pg1"), "the standby retains WAL", every=0.2)
+    (pg1.host.storage / "away").touch()
+    late = [write(pg1) for _ in range(6)]
+    pg1.sql("CHECKPOINT")
+    write(pg1)
+    written = pg1.value("SELECT pg_current_wal_lsn()")
+    for standby, peer in ((pg2, pg3), (pg3, pg2)):  # Without the archive's claim, a restartpoint now removes the WAL.
+        wait_for(lambda standby=standby, peer=peer: standby.value(
+            "SELECT %s::pg_lsn - %s < 32 * 2 ^ 20", [written, find_copy(standby, f"pgregent_{peer.name}")]),
+            "the copies have advanced", every=0.2)
+        standby.sql("CHECKPOINT")
+    assert wait_archived(group, lose(lab, group, servers, pg1)) is None
+    assert set(late) <= set(os.listdir(archive))
+    group.stop()

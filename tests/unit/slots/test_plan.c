@@ -86,6 +86,26 @@ static void test_copies_are_bounded_and_the_original_is_not_touched(void **state
     assert_plan(PG2, "");
 }
 
+static void test_a_candidate_retains_what_is_not_archived(void **state)
+{
+    struct site *site = *state;
+    site->record.settings.slots_max_wal_bytes = SEGMENT(50);
+    site->views[PG1].redo_lsn = SEGMENT(99);
+    site_slot(site, PG2, "pgregent_pg1")->lsn = SEGMENT(60) + 40;
+    assert_plan(PG2, "advance pgregent_pg1 99");
+    site->world.unarchived_lsn = SEGMENT(60);
+    assert_plan(PG2, "");
+    site->world.unarchived_lsn = SEGMENT(70);
+    assert_plan(PG2, "advance pgregent_pg1 70");
+    site->world.unarchived_lsn = SEGMENT(100);
+    assert_plan(PG2, "advance pgregent_pg1 99");
+    site->world.unarchived_lsn = SEGMENT(59); /* Too late. */
+    assert_plan(PG2, "advance pgregent_pg1 99");
+    site->world.unarchived_lsn = SEGMENT(60);
+    site->record.settings.slots_max_wal_bytes = SEGMENT(10);
+    assert_plan(PG2, "advance pgregent_pg1 90");
+}
+
 static void test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced(void **state)
 {
     struct site *site = *state;
@@ -295,6 +315,7 @@ int main(void)
         TEST(test_an_unbounded_cluster_without_slots_gets_none_until_it_has_a_limit),
         TEST(test_a_copy_passes_neither_the_original_nor_replay),
         TEST(test_copies_are_bounded_and_the_original_is_not_touched),
+        TEST(test_a_candidate_retains_what_is_not_archived),
         TEST(test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced),
         TEST(test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_way),
         TEST(test_only_copies_are_dropped_with_the_original),
