@@ -198,7 +198,8 @@ static void read_settings(struct probe_memory *memory, const PGresult *result, s
         (void)snprintf(ret->locked_catalog, sizeof ret->locked_catalog, "%s",
                        text(result, 0, LOCKED_CATALOG));
     }
-    bool disagrees = strcmp(in_force, memory->file_names) != 0;
+    /* Files with an error may have been read only in part, and neither a reload nor a restart accepts them. */
+    bool disagrees = !ret->settings_damaged && strcmp(in_force, memory->file_names) != 0;
     if (disagrees && memory->disagreed) {
         (void)snprintf(ret->sync_names, sizeof ret->sync_names,
                        "%.500s" SYNC_NAMES_SEPARATOR "%.500s in the file", in_force, memory->file_names);

@@ -166,6 +166,27 @@ static void test_r2_a_list_changed_by_hand_is_seen(void **state)
     AWAIT(!primary->settings_damaged);
 }
 
+static void test_a_syntax_error_is_no_change_of_the_list(void **state)
+{
+    (void)state;
+    const struct observation *primary = &last[PRIMARY];
+    pg_server_run(&servers[PRIMARY], "psql -c \"ALTER SYSTEM SET synchronous_standby_names = other\" "
+                                     "-c \"SELECT pg_reload_conf()\"");
+    AWAIT(strcmp(primary->sync_names, "other") == 0);
+    pg_server_run(&servers[PRIMARY], "echo work_mem = 64 MB >>data/postgresql.conf");
+    AWAIT(primary->settings_damaged);
+    for (int i = 0; i < 3; i++) { /* A difference counts from the second answer on. */
+        const uint64_t before = primary->position.lsn;
+        pg_server_run(&servers[PRIMARY], "psql -c \"SELECT pg_logical_emit_message(false, 'x', 'x')\"");
+        AWAIT(primary->position.lsn > before);
+        assert_string_equal(primary->sync_names, "other");
+    }
+    pg_server_run(&servers[PRIMARY],
+                  "sed -i '$d' data/postgresql.conf; "
+                  "psql -c \"ALTER SYSTEM RESET synchronous_standby_names\" -c \"SELECT pg_reload_conf()\"");
+    AWAIT(!primary->settings_damaged && strcmp(primary->sync_names, "ANY 1 (pgregent_none)") == 0);
+}
+
 static void test_lag_grows_while_replay_is_paused(void **state)
 {
     (void)state;
@@ -580,6 +601,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_r2_what_the_servers_say),
         TEST(test_r2_a_list_changed_by_hand_is_seen),
+        TEST(test_a_syntax_error_is_no_change_of_the_list),
         TEST(test_lag_grows_while_replay_is_paused),
         TEST(test_settings_that_wait_for_a_restart_are_named),
         TEST(test_r12_standby_whose_clock_was_set_back_was_not_silent_for_ages),
