@@ -71,7 +71,7 @@ void planned_stop_announce(const struct agent_config *config)
     }
     if (!unit_has_stop_job(config, postmaster.pid)) {
         (void)file_replace(ENDED_PATH(config), "0", false);
-        (void)puts("PostgreSQL was restarted outside its unit, so this is no planned stop");
+        (void)puts("systemd was not asked to stop the unit, so this is no planned stop");
         return;
     }
     (void)unlink(ENDED_PATH(config));

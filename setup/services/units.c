@@ -102,6 +102,8 @@ static const char *server_drop_in(const struct setup *setup)
                        "# At a shutdown, these stay up until the clients have moved away.\n"
                        "After=pgregentd.service pgregent-agent.service pgbouncer.service%s\n\n"
                        "[Service]\n%s"
+                       "# PostgreSQL recovers by itself when the kernel kills a backend for lack of memory.\n"
+                       "OOMPolicy=continue\n"
                        "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
                        "ExecStop=\n"
                        "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT

@@ -216,6 +216,30 @@ def test_poolers_follow_despite_a_misspelt_setting(site):
 
 
 @pytest.mark.on_request
+def test_a_primary_with_a_syntax_error_in_its_settings_is_still_replaced(site):
+    old, client = site.wait_healthy(can_fail_over=True), site.client()
+    other = site.others(old)[0]
+    old.run(f"echo 'work_mem = 64 MB' >{old.etc}/conf.d/typo.conf; kill -HUP $(head -1 {old.data}/postmaster.pid)")
+    wait_problem(other, "there is an error in PostgreSQL's configuration files")
+    site.kill_postmaster(old)
+    client.wait_write(other_than=old.address, timeout=15)
+    old.run(f"rm {old.etc}/conf.d/typo.conf")
+    site.wait_healthy()
+    client.stop()
+
+
+@pytest.mark.on_request
+def test_an_oom_kill_is_no_planned_stop(site):
+    """The lab's systemd has no memory controller, so the test runs the stop command as systemd would."""
+    primary = site.wait_healthy(can_fail_over=True)
+    assert primary.run(f"systemctl show -P OOMPolicy {primary.unit}").strip() == "continue"
+    said = primary.run(f"MAINPID=$(systemctl show -P MainPID {primary.unit}) SERVICE_RESULT=oom-kill"
+                       " runuser -u postgres -- pgregent-agent --before-stop")
+    assert "no planned stop" in said
+    assert site.wait_healthy(can_fail_over=True) is primary
+
+
+@pytest.mark.on_request
 def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     primary = site.wait_healthy(can_fail_over=True)
     stale = site.others(primary)[0]
