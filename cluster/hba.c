@@ -323,6 +323,12 @@ char *hba_format(const json_t *rule, char ret_text[PHRASE_SIZE])
                       join(json_object_get(rule, "database"), databases),
                       join(json_object_get(rule, "user_name"), roles), subnet, *subnet == '\0' ? "" : " ",
                       hba_method(rule));
+    const json_t *options = json_object_get(rule, "options");
+    for (size_t i = 0; i < json_array_size(options) && strcmp(hba_method(rule), "cert") != 0; i++) {
+        if (starts_with(text_at(options, i), "clientcert=")) {
+            text_append(ret_text, PHRASE_SIZE, " %.24s", text_at(options, i));
+        }
+    }
     for (char *at = ret_text; *at != '\0'; at++) {
         *at = isascii(*at) && isprint(*at) ? *at : (char)'?';
     }

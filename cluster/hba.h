@@ -21,7 +21,7 @@ struct hba_client {
 
 /* A new rule from one line; NULL for a comment. PostgreSQL judges whether it is valid. */
 json_t *hba_parse(const char *line);
-/* For messages: printable, and without options, which may hold a password. */
+/* For messages: printable, and without options other than clientcert, since they may hold a password. */
 char *hba_format(const json_t *rule, char ret_text[PHRASE_SIZE]);
 
 /* Whether @rule can apply to @client, who is in one of the server's subnets. */
