@@ -123,6 +123,26 @@ static const char *find_log(const struct setup *setup)
                : text_printf("\"journalctl -u %s\", or in its log_directory", service);
 }
 
+/* The last error among the last lines of the log; empty: none. */
+static const char *find_start_error(const struct setup *setup)
+{
+    const char *lines = "", *error = "";
+    (void)account_run(&setup->postgres, ARGUMENTS("tail", "--lines=6", "--", find_log(setup)), &lines, NULL);
+    for (char **line = text_split(lines, '\n'); *line != NULL; line++) {
+        const char *found = strstr(*line, "FATAL:  ");
+        error = found != NULL ? text_printf("%.300s. ", found) : error;
+    }
+    return error;
+}
+
+static int report_no_start(const struct setup *setup, struct error *err)
+{
+    return error_report(
+        err, ERR_IO,
+        PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start",
+                .detail = text_printf("%sIts log is in %s.", find_start_error(setup), find_log(setup))));
+}
+
 /* Recovery takes as long as it takes, so this waits while the postmaster lives. */
 static int wait_until_ready(const struct setup *setup, struct error *err)
 {
@@ -138,9 +158,7 @@ static int wait_until_ready(const struct setup *setup, struct error *err)
             }
         }
     }
-    return error_report(err, ERR_IO,
-                        PROBLEM(.code = REASON_SERVER_DOES_NOT_START, .message = "PostgreSQL did not start",
-                                .detail = text_printf("The reason is in %s.", find_log(setup))));
+    return report_no_start(setup, err);
 }
 
 /* Debian starts a cluster at boot only if its start.conf says so, and Patroni's says "manual". */
@@ -160,6 +178,7 @@ int server_launch(const struct setup *setup, struct error *err)
     if (!server_is_running(setup) && *host->service != '\0') {
         /* Unlike "start", this also works if systemd has not noticed that the server ended. */
         rv = SYSTEMCTL(err, "restart", host->service);
+        rv = rv != ERR_OK && *find_start_error(setup) != '\0' ? report_no_start(setup, err) : rv;
     } else if (!server_is_running(setup)) {
         rv = PG_CTL(setup, err, "start", "--no-wait", "-D", path_parent(host->config_file), "-l",
                     find_log(setup));
