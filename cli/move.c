@@ -247,9 +247,12 @@ static int move(struct cli *cli, const char *target)
     exit_code = follow_operation(&watch.following);
     exit_code = exit_code == EXIT_DONE ? conclude(&watch) : exit_code;
     const bool is_planned = strcmp(text_of(watch.recovery, "kind"), "switchover") == 0;
+    const bool is_rolled_back = exit_code == EXIT_FAILED && is_set(watch.recovery, "rolled_back");
     json_decref(watch.recovery);
-    if (exit_code == EXIT_DONE && cli->options[OPTION_WAIT] != NULL) {
-        exit_code = wait_for_cluster(cli, cli->arguments[0], NULL, is_planned ? GOAL_SETTLED : GOAL_IDLE);
+    if ((exit_code == EXIT_DONE || is_rolled_back) && cli->options[OPTION_WAIT] != NULL) {
+        const int waited =
+            wait_for_cluster(cli, cli->arguments[0], NULL, is_planned ? GOAL_SETTLED : GOAL_IDLE);
+        exit_code = is_rolled_back ? exit_code : waited;
     }
     return exit_code;
 }
