@@ -1,6 +1,7 @@
 #include "agent/pooler/lost_hosts.h"
 
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,10 @@ enum {
     SILENT_ATTEMPTS = 3, /* One is enough when the hook has taken the server out of the routes. */
     HUNG_ATTEMPTS = 3,   /* A busy server may miss one. */
     SWEEP_EVERY_MS = 1000,
+    DROPPED_EVERY_MS = 2000,
+    DROPPED_RETRANSMITS = 5, /* The kernel gets there after 6 s. */
+    DROPPED_PROBES = 2,      /* Keepalives, or probes of a closed window. Any answer resets the count. */
+    DROPPED_SILENT_MS = 5000,
     ROUTES_SIZE = 64 * 1024,
 };
 
@@ -114,11 +119,52 @@ static void leave_replaced(uv_loop_t *loop, const struct routing *routing, const
     }
 }
 
+static bool is_server_port(const struct routing *routing, long port)
+{
+    for (unsigned i = 0; i < routing->n_peers; i++) {
+        const char *space = strrchr(routing->peers[i].server, ' ');
+        if (space != NULL && strtol(space, NULL, 10) == port) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A receiver that has only stopped reading still acknowledges. */
+static bool is_dropped(int fd, const void *routing)
+{
+    struct tcp_info info;
+    struct sockaddr_in6 peer = {0};
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
+           info.tcpi_state == TCP_ESTABLISHED && info.tcpi_last_ack_recv >= DROPPED_SILENT_MS &&
+           (info.tcpi_retransmits >= DROPPED_RETRANSMITS || info.tcpi_probes >= DROPPED_PROBES) &&
+           getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0 &&
+           is_server_port(routing, ntohs(peer.sin6_port));
+}
+
+/* A firewall that has lost its state drops the open connections and admits new ones, so no probe finds that. */
+static void close_dropped(const struct routing *routing)
+{
+    static uint64_t due_ms;
+    if (clock_now_ms() < due_ms) {
+        return;
+    }
+    due_ms = clock_now_ms() + DROPPED_EVERY_MS;
+    const pid_t pooler = replaced.find_pooler();
+    const int n = pooler > 0 ? pooler_sockets_abort(pooler, is_dropped, routing) : 0;
+    if (n > 0) {
+        log_warning("pooler.host_lost",
+                    "connections=%d msg=\"closed server connections of PgBouncer whose packets are lost\"",
+                    n);
+    }
+}
+
 void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const char *route,
                      pid_t (*find_pooler)(void))
 {
     replaced.find_pooler = find_pooler;
     leave_replaced(loop, routing, route);
+    close_dropped(routing);
     for (unsigned i = 0; i < NODES_MAX; i++) {
         const struct peer *peer = &routing->peers[i];
         struct reach *reach = &hosts[i].reach;

@@ -1,4 +1,5 @@
-/* Aborts PgBouncer's connections to a node whose host has gone silent or hangs, and to a replaced primary.
+/* Aborts PgBouncer's connections to a node whose host has gone silent or hangs, those to a replaced primary, and
+ * single ones that the network drops.
  *
  * The kernel would retransmit to it for a quarter of an hour, and waits for ever if the other kernel still acknowledges.
  * Meanwhile each such connection keeps a client waiting and takes a place in its pool. PgBouncer's tcp_user_timeout

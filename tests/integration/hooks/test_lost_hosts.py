@@ -39,6 +39,30 @@ def test_agent_closes_only_the_connections_to_a_silent_host(lab, servers):
 
 
 @pytest.mark.on_request
+def test_agent_closes_a_connection_that_a_firewall_drops(lab, servers):
+    pg1, pg2, pg3 = servers
+    pooler = PgBouncer(pg3.host, pg1, pg2)
+    group = Controllers(lab, agents=True, keeps_journal=False)
+    group.start()
+    group.start_agents(pg3, pooler=pooler.guard())
+    group.apply(*servers)
+    dropped, other = (connect(pg3.host, pooler.dsn(), autocommit=False) for _ in range(2))
+    assert who(other) == "pg1"
+    with dropped.cursor() as cursor:
+        cursor.execute("SELECT inet_client_port()")
+        [port] = cursor.fetchone()
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        with lab.wires.dropping(f"tcp sport {port}", f"tcp dport {port}"):
+            answer = threads.submit(who, dropped)
+            concurrent.futures.wait([answer], timeout=30)
+            is_closed = answer.done() and isinstance(answer.exception(), psycopg2.OperationalError)
+    assert is_closed
+    assert who(other) == "pg1"
+    group.stop()
+
+
+@pytest.mark.on_request
 def test_agent_closes_connections_to_a_server_that_hangs_and_has_left_the_routes(lab, servers):
     pg1, pg2, pg3 = servers
     pooler = PgBouncer(pg3.host, pg1, pg2)
