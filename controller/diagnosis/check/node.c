@@ -45,6 +45,16 @@ static const char overrides_sql[] =
     " FROM pg_subscription WHERE subenabled AND lower(subsynccommit) NOT IN " DURABLE_VALUES
     " ORDER BY 1 LIMIT 20";
 
+/* The pooled route hands a server connection on with the advisory locks that a client has taken for its session. The
+ * poolers are known only by the addresses of the nodes. Reading the lock table disturbs other sessions. */
+static const char left_locks_sql[] =
+    "WITH activity AS MATERIALIZED (SELECT * FROM pg_stat_get_activity(NULL))"
+    " SELECT DISTINCT holder.pid, host(holder.client_addr) FROM activity AS holder JOIN (SELECT"
+    " unnest(pg_blocking_pids(pid)) AS pid FROM activity WHERE wait_event = 'advisory') AS blocker USING (pid)"
+    " WHERE holder.state = 'idle' AND holder.state_change < now() - interval '5 s'"
+    " AND holder.application_name NOT LIKE 'pgregent%' AND holder.client_addr IN (SELECT inet_server_addr() UNION"
+    " SELECT client_addr FROM activity WHERE backend_type = 'walsender') LIMIT 5";
+
 static const char senders_sql[] =
     "SELECT application_name, host(client_addr) FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')";
 
@@ -226,6 +236,21 @@ static void take_overrides(struct action *action)
     }
 }
 
+static void take_left_locks(struct action *action)
+{
+    for (int row = 0; action->record.settings.n_frontends > 0 && row < PQntuples(action->answer); row++) {
+        finding_set_fix(
+            finding_add(
+                action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "lock_left_in_pool"),
+                action->command.node,
+                "sessions wait for an advisory lock that an idle connection from %s holds, probably PgBouncer's",
+                action_text(action, row, 1)),
+            "Take the locks of a session, as migrations do, only over the direct route. To release this one:"
+            " SELECT pg_terminate_backend(%s);",
+            action_text(action, row, 0));
+    }
+}
+
 /* A standby streams as NAME before the adoption and as NAME_e<epoch> after it. */
 static void take_senders(struct action *action)
 {
@@ -246,11 +271,15 @@ static void take_senders(struct action *action)
 
 static void run_primary_questions(struct action *action, int step)
 {
-    enum { START, OVERRIDES, SENDERS };
+    enum { START, OVERRIDES, LOCKS, SENDERS };
     switch (step) {
     case START: action_ask(action, action->look, OVERRIDES, "%s", overrides_sql); return;
     case OVERRIDES:
         take_overrides(action);
+        action_ask(action, action->look, LOCKS, "%s", left_locks_sql);
+        return;
+    case LOCKS:
+        take_left_locks(action);
         action_ask(action, action->look, SENDERS, "%s", senders_sql);
         return;
     case SENDERS:
