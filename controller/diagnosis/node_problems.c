@@ -126,6 +126,13 @@ static char *hint_at_unreachable(const struct report *report, uint32_t slot, enu
                            "not hang.",
                            spec->host, spec->port);
     }
+    const struct observation *own = &report->core->seen[slot].observation;
+    if ((report->core->replaying & NODE_BIT(slot)) != 0 || own->starting_ms != 0) {
+        return text_format(
+            ret_hint, PHRASE_SIZE,
+            "PostgreSQL on %s is starting. Let it finish: a restart would replay the same WAL again.",
+            spec->host);
+    }
     if (container_is_here()) {
         return text_format(
             ret_hint, PHRASE_SIZE,
