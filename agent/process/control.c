@@ -10,6 +10,7 @@
 #include "agent/health/peers.h"
 #include "agent/lock.h"
 #include "agent/pooler/pooler.h"
+#include "agent/postmaster.h"
 #include "agent/process/admissions.h"
 #include "agent/process/direct.h"
 #include "agent/process/expiry.h"
@@ -103,6 +104,10 @@ static void answer_status(struct client *client)
     (void)json_object_set_new(json_object_get(answer, "result"), "barrier", direct_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "backup",
                               task_describe_all(&client->agent->config));
+    (void)json_object_set_new(json_object_get(answer, "result"), "vacant",
+                              postmaster_read(client->agent->config.data_dir, &(struct postmaster){0})
+                                  ? NULL
+                                  : json_printable(client->agent->config.data_dir));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

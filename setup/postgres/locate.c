@@ -214,7 +214,8 @@ int server_locate(struct setup *setup, int version, struct error *err)
 
 static bool is_successor(const struct setup *setup, struct setup *other)
 {
-    return strcmp(other->host.config_file, setup->host.config_file) != 0 &&
+    return (strcmp(other->host.config_file, setup->host.config_file) != 0 ||
+            strcmp(other->host.data_dir, setup->host.data_dir) != 0) &&
            other->postgres.uid == setup->postgres.uid && server_is_in_service(other) &&
            check_data_directory(other, NULL) == ERR_OK && read_configuration(other, NULL) == ERR_OK &&
            other->host.port == setup->host.port;

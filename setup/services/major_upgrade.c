@@ -1,5 +1,6 @@
-/* The step that follows the server to another major release. Packages give each release its own directories and unit,
- * which the saved decisions, agent.yaml and the polkit rule name. docs/major-upgrade.md has the whole procedure. */
+/* The step that follows the server to another major release, or to another data directory. Packages give each release
+ * its own directories and unit, which the saved decisions, agent.yaml and the polkit rule name. docs/major-upgrade.md has
+ * the whole procedure. */
 #include <string.h>
 
 #include "base/json_stream.h"
@@ -36,7 +37,7 @@ static bool plan_major_upgrade(struct setup *setup)
         plan_add(
             setup,
             "Manage PostgreSQL %d in %s from now on: update " AGENT_FILE ", the polkit rule and the"
-            " privileges of pgregent's roles, and restart pgregent-agent. The data in %s stays as it is.",
+            " privileges of pgregent's roles, and restart pgregent-agent. Any data in %s stays as it is.",
             setup->bundle.version, setup->host.data_dir, json_text_at(setup->host.former, "data_dir"));
     }
     return setup->host.former != NULL;
@@ -71,7 +72,8 @@ static int edit_agent_file(const struct host *host, struct error *err)
 static int run_major_upgrade(struct setup *setup, struct error *err)
 {
     int rv = edit_agent_file(&setup->host, err);
-    rv = rv == ERR_OK ? units_retire(json_text_at(setup->host.former, "service"), err) : rv;
+    const char *former_unit = json_text_at(setup->host.former, "service");
+    rv = rv == ERR_OK && strcmp(former_unit, setup->host.service) != 0 ? units_retire(former_unit, err) : rv;
     rv = rv == ERR_OK ? server_enable(setup, err) : rv;
     rv = rv == ERR_OK ? roles_update_privileges(setup, err) : rv;
     rv = rv == ERR_OK ? agent_launch(setup, err) : rv;

@@ -240,6 +240,41 @@ def test_an_oom_kill_is_no_planned_stop(site):
 
 
 @pytest.mark.on_request
+def test_a_lock_that_is_left_in_a_pool_is_named(site):
+    primary = site.wait_healthy()
+    ask(site.application, POOLED_DSN, "SELECT pg_advisory_lock(77)")
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        waiter = threads.submit(ask, site.application, site.dsn, "SELECT pg_advisory_lock(77)")
+        try:
+            fix = wait_for(lambda: re.search(r"SELECT pg_terminate_backend\(\d+\)", primary.run("pgregent check")),
+                           "check names the holder", every=1)
+            primary.sql(fix[0])
+            waiter.result(10)
+        finally:
+            primary.sql("SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND objid = 77")
+    assert "advisory" not in primary.run("pgregent check")
+
+
+@pytest.mark.on_request
+def test_the_agent_follows_a_moved_data_directory(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    client = site.client()
+    db2.run(f"systemctl stop {db2.unit}; install -d -o postgres /data; mv {db2.data} /data/main;"
+            f" pg_conftool {db2.version} main set data_directory /data/main; systemctl start {db2.unit}")
+    wait_problem(db1, f"PostgreSQL on db2 does not run in {db2.data}")
+    db2.data = "/data/main"
+    db2.run("pgregent join --yes")
+    site.make_primary(db2)
+    with site.without_power(db2):
+        client.wait_write(other_than=db2.address)
+    site.wait_healthy(can_fail_over=True)
+    db1.run("pgregent check")
+    assert "data_directory_moved" not in str(db1.status()["problems"])
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
 def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     primary = site.wait_healthy(can_fail_over=True)
     stale = site.others(primary)[0]

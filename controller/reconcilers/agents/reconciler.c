@@ -234,6 +234,17 @@ static nodeset find_replaying(const struct watch *watch, const struct core *core
     return nodes;
 }
 
+static void note_astray(struct contact *contact, const struct core *core, uint32_t node)
+{
+    struct news *news = &contact->news;
+    struct node_status status;
+    core_node_status(core, node, &status);
+    const bool is_astray = contact->has_answered && *news->vacant != '\0' && status.verdict == VERDICT_UP;
+    news->astray_since_ms = !is_astray                   ? 0
+                            : news->astray_since_ms != 0 ? news->astray_since_ms
+                                                         : contact->heard_ms;
+}
+
 /* --- The reconciler */
 
 static void open_agents(void *self, const struct reconciler_scope *scope)
@@ -270,6 +281,7 @@ static void tick(void *self, const struct core *core)
     nodeset to_start = core_nodes_to_start(core);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (*watch->contacts[i].name != '\0') {
+            note_astray(&watch->contacts[i], core, i);
             ask(watch, core, i, (to_start & NODE_BIT(i)) != 0);
         }
     }

@@ -9,7 +9,10 @@
 #include "cluster/stamp.h"
 #include "controller/reconcilers/agents/watch.h"
 
-enum { UNIT_RESTART_MS = 3000 }; /* systemd starts a program that has crashed sooner than this. */
+enum {
+    UNIT_RESTART_MS = 3000, /* systemd starts a program that has crashed sooner than this. */
+    ASTRAY_AFTER_MS = 5000, /* The probes have noticed the end of a server by then. */
+};
 
 static void report_progress(const struct contact *contact, struct reconciler_report *report)
 {
@@ -43,7 +46,17 @@ static void report_server(const struct contact *contact, const struct core *core
     const char *start = *news->unit != '\0'   ? PHRASE("run \"systemctl start %s\" on its host", news->unit)
                         : container_is_here() ? "restart its container"
                                               : "start it with pg_ctl";
-    if (news->server == SERVER_STOPPED && !core->record.paused) {
+    if (*news->vacant != '\0' && news->astray_since_ms != 0 &&
+        contact->heard_ms >= news->astray_since_ms + ASTRAY_AFTER_MS) {
+        problem_list_add(
+            report->problems, REPORT_ERROR, name,
+            PROBLEM(.code = "data_directory_moved", .subject = name,
+                    .message = PHRASE("PostgreSQL on %s does not run in %s, where its agent expects it", name,
+                                      news->vacant),
+                    .detail = "The agent cannot stop, start or repair the node.",
+                    .hint =
+                        "On that host, repeat \"pgregent init\" or \"pgregent join\" without arguments. If it was set up by hand, correct postgres.data_dir in agent.yaml."));
+    } else if (news->server == SERVER_STOPPED && !core->record.paused) {
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = REASON_SERVER_STOPPED, .subject = name,
