@@ -179,10 +179,10 @@ static bool is_overdue(struct job *job, void *data)
 
 bool unit_has_stop_job(const struct agent_config *config, pid_t postmaster)
 {
-    /* While the main process runs, only a job or an OOM kill leads to ExecStop=. So the usual stop needs no D-Bus. */
+    /* While the main process runs, only a job or a failure, such as an OOM kill, leads to ExecStop=. So the usual stop needs no D-Bus. */
     const char *main_pid = getenv("MAINPID"), *result = getenv("SERVICE_RESULT");
     if (*config->service == '\0' || result == NULL ||
-        (main_pid != NULL && strtol(main_pid, NULL, 10) == postmaster && strcmp(result, "oom-kill") != 0)) {
+        (main_pid != NULL && strtol(main_pid, NULL, 10) == postmaster && strcmp(result, "success") == 0)) {
         return true;
     }
     char ignored[GROUPS_MAX][PATH_MAX];
