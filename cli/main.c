@@ -146,7 +146,8 @@ static int check_values(const struct command *command, const struct cli *cli)
 static int check_usage(const struct command *command, const struct cli *cli)
 {
     for (enum option_id i = GLOBAL_OPTIONS; i < OPTION_NR; i++) {
-        if (cli->options[i] != NULL && !has_option(command, i)) {
+        /* A script need not know which commands ask. */
+        if (cli->options[i] != NULL && !has_option(command, i) && i != OPTION_YES) {
             return complain_of(
                 EXIT_USAGE,
                 PROBLEM(.message = PHRASE("\"%s\" has no option --%s", command->name, long_options[i].name),
