@@ -44,7 +44,13 @@ static inline uint64_t wait_doubt_ms(const struct settings *settings)
     return settings->cooldown_ms / 10;
 }
 
-/* The same for one whose host acknowledges no packet. A query does not cause that, so it will not move with the clients. */
+/* For a primary whose host has not booted with the others. A failover is safe then, and only costs a rewind. */
+static inline uint64_t wait_boot_ms(const struct settings *settings)
+{
+    return settings->cooldown_ms / 15;
+}
+
+/* Replaces wait_doubt_ms() if its host acknowledges no packet. A query does not cause that, so it will not move with the clients. */
 static inline uint64_t wait_lost_host_ms(const struct settings *settings)
 {
     return settings->cooldown_ms / 60;

@@ -175,7 +175,7 @@ static uint64_t find_boot_end_ms(const struct core *core)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         last_ms = core->appeared_ms[i] > last_ms ? core->appeared_ms[i] : last_ms;
     }
-    return last_ms + wait_doubt_ms(&core->record.settings);
+    return last_ms + wait_boot_ms(&core->record.settings);
 }
 
 bool cooldown_awaits_boot(const struct core *core)

@@ -194,7 +194,7 @@ static void test_primary_that_boots_last_keeps_its_role(void **state)
     boot(w, PG2);
     boot(w, PG3);
     pass(w, 10000);
-    expect_reason(w, "failover waits another 21 s because its host may still be booting");
+    expect_reason(w, "failover waits another 11 s because its host may still be booting");
     assert_int_not_equal(core_nodes_to_start(&w->core) & NODE_BIT(PG1), 0);
 
     /* One controller reaches it first, then all, and the standbys last. */
@@ -216,7 +216,7 @@ static void test_primary_that_never_boots_is_replaced(void **state)
     struct world *w = new_booting_world(NODE_BIT(PG2) | NODE_BIT(PG3));
     pass(w, 10000);
     lead(w, 7); /* The time runs on under the next leader. */
-    expect_replaced_after(w, PATIENCE_MS - 10000);
+    expect_replaced_after(w, 10000);
 }
 
 static void test_primary_that_fails_after_its_boot_is_replaced_at_once(void **state)
