@@ -53,7 +53,7 @@ static void report_late(const struct core *core, uint32_t slot, const struct obs
     problem_list_add(
         report->problems, REPORT_WARNING, name,
         PROBLEM(.code = REASON_REPLAY_LAGS, .subject = name,
-                .message = PHRASE("%s gets no readers because %s", name,
+                .message = PHRASE("%s is out of the read pools because %s", name,
                                   is_slow ? "its replay lags" : "it is too far behind the primary"),
                 .detail = detail, .hint = hint));
 }

@@ -149,12 +149,13 @@ static void test_a_late_standby_is_told_the_limit_that_it_has_exceeded(void **st
     core->seen[PG3].observation.replay_lag_known = true;
     assert_string_equal(find_problem(world), "");
     core->byte_lags[PG3].is_late = true;
-    assert_string_equal(find_problem(world),
-                        "replay_lags: pg3 gets no readers because it is too far behind the primary. It has "
-                        "exceeded reads.max_lag (1MB), and has to get below half of that.");
+    assert_string_equal(
+        find_problem(world),
+        "replay_lags: pg3 is out of the read pools because it is too far behind the primary. It has "
+        "exceeded reads.max_lag (1MB), and has to get below half of that.");
     core->time_lags[PG3].is_late = true;
     assert_string_equal(find_problem(world),
-                        "replay_lags: pg3 gets no readers because its replay lags. It has exceeded "
+                        "replay_lags: pg3 is out of the read pools because its replay lags. It has exceeded "
                         "reads.max_lag_time (5s), and has to get below half of that.");
     core->byte_lags[PG3].turning_since_ms = core->time_lags[PG3].turning_since_ms = core->now_ms;
     assert_string_equal(
