@@ -91,9 +91,10 @@ static void report_down(struct report *report, const struct raftlog_peer_status 
                     PHRASE("It %s at %s.%s", peer->connected ? "does not answer" : "cannot be reached",
                            peer->member.peer,
                            is_quorum_bare ? " If one more controller fails, nothing can fail over." : ""),
-                .hint = PHRASE("Start pgregentd on %s, or let the other controllers reach its port. "
-                               "If it is gone for good, run \"pgregent %s remove %s\".",
-                               name, is_witness ? "node" : "controller", name)));
+                .hint = PHRASE(
+                    "Start pgregentd on %s, or let the other controllers reach its port. "
+                    "If it does not start, its log says what to do. If it is gone for good, run \"pgregent %s remove %s\".",
+                    name, is_witness ? "node" : "controller", name)));
 }
 
 void report_controllers(struct report *report)

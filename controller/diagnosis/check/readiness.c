@@ -280,7 +280,7 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
                         " until another standby streams",
                         settings_elsewhere(settings), left, settings->acks,
                         settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
-                    .hint = "Start or add a standby."));
+                    .hint = "Start or add a standby. With only two servers, this warning is expected."));
     }
 }
 
