@@ -177,12 +177,13 @@ static void test_a_syntax_error_is_no_change_of_the_list(void **state)
     AWAIT(primary->settings_damaged);
     for (int i = 0; i < 3; i++) { /* A difference counts from the second answer on. */
         const uint64_t before = primary->position.lsn;
-        pg_server_run(&servers[PRIMARY], "psql -c \"SELECT pg_logical_emit_message(false, 'x', 'x')\"");
+        pg_server_run(&servers[PRIMARY],
+                      "psql -c \"SELECT pg_logical_emit_message(false, user::text, user::text)\"");
         AWAIT(primary->position.lsn > before);
         assert_string_equal(primary->sync_names, "other");
     }
     pg_server_run(&servers[PRIMARY],
-                  "sed -i '$d' data/postgresql.conf; "
+                  "sed -i /64.MB/d data/postgresql.conf; "
                   "psql -c \"ALTER SYSTEM RESET synchronous_standby_names\" -c \"SELECT pg_reload_conf()\"");
     AWAIT(!primary->settings_damaged && strcmp(primary->sync_names, "ANY 1 (pgregent_none)") == 0);
 }
