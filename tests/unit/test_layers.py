@@ -28,8 +28,8 @@ LAYERS = [
     "controller/diagnosis/check",
     "controller/diagnosis controller/act/executor",
     "controller/reconcilers",
-    "controller/reconcilers/runner",
-    "controller/reconcilers/slots controller/reconcilers/archive controller/reconcilers/reads"
+    "controller/reconcilers/runner controller/reconcilers/archive",
+    "controller/reconcilers/slots controller/reconcilers/reads"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
     "controller/reconcilers/settings",
