@@ -1,7 +1,7 @@
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
 
-/* Which standbys get readers (docs/reference/replication.md). Every controller works this out for itself, and no failover depends on it. */
+/* Which standbys get readers (docs/reference/replication.md). Every controller works this out for itself, but the frontends get the leader's list. No failover depends on it. */
 
 enum {
     /* Enough for a healthy standby to be pointed at its next upstream and be seen there. */

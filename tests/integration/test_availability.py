@@ -288,6 +288,24 @@ def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     site.wait_healthy()
 
 
+def test_every_read_pool_leaves_the_standbys_that_are_stopped(site):
+    """Only the leader hears of a planned stop, and each host's controller runs the hook for its own pooler."""
+    primary = site.wait_healthy(can_fail_over=True)
+
+    def list_servers(machine):
+        return re.search(r"^app_ro = host=(\S+)", machine.path("/etc/pgbouncer/pgregent/databases.ini").read_text(),
+                         re.MULTILINE)[1]
+
+    first, last = site.others(primary)
+    with site.stopped(first):
+        assert not any(first.address in list_servers(machine) for machine in site.machines)
+        with site.stopped(last):
+            assert {list_servers(machine) for machine in site.machines} == {primary.address}
+            assert ask(site.application, f"{POOLED_DSN} dbname=app_ro", "SELECT host(inet_server_addr())") == (
+                primary.address)
+    site.wait_healthy(can_fail_over=True)
+
+
 def test_a_pooler_closes_while_its_controller_misses_a_switchover(site):
     old = site.wait_healthy(can_fail_over=True)
     new, deaf = site.others(old)

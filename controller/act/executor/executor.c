@@ -169,7 +169,7 @@ static void supersede(const struct action *by)
     }
 }
 
-static nodeset find_replicas(const struct core *core)
+nodeset executor_find_replicas(const struct core *core)
 {
     nodeset replicas = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
@@ -263,6 +263,13 @@ void executor_attend(struct executor *executor, const struct core *core)
 
 void executor_run(struct executor *executor, const struct core *core, const struct command *command)
 {
+    const bool has_hooks = operations[command->kind].has_hooks;
+    executor_run_with(executor, core, command, has_hooks ? executor_find_replicas(core) : 0);
+}
+
+void executor_run_with(struct executor *executor, const struct core *core, const struct command *command,
+                       nodeset replicas)
+{
     const struct operation *operation = &operations[command->kind];
     assert(operation->run != NULL && (core->leads || command->kind == COMMAND_HOOKS));
     if (core->leads) {
@@ -277,7 +284,7 @@ void executor_run(struct executor *executor, const struct core *core, const stru
         action->server = executor_server(executor, core->record.settings.cluster, action->spec);
     }
     if (operation->has_hooks) {
-        action->replicas = find_replicas(core);
+        action->replicas = replicas;
         action->silent = find_silent(core);
         action->description = executor->options.describe == NULL
                                   ? NULL

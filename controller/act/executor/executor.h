@@ -25,6 +25,11 @@ int executor_new(const struct executor_options *options, struct executor **ret_e
 /* Carry out @command, which @core has decided on. Both are copied as far as needed. A command of a newer
  * epoch ends what is under way for older ones in the same cluster. */
 void executor_run(struct executor *executor, const struct core *core, const struct command *command);
+/* The same, but the hooks are told that @replicas are the readable standbys. */
+void executor_run_with(struct executor *executor, const struct core *core, const struct command *command,
+                       nodeset replicas);
+/* Those that are readable by this controller's own view. */
+nodeset executor_find_replicas(const struct core *core);
 
 /* Look after a cluster that this controller leads and where nothing has to be done just now. Its nodes are
  * claimed, so that the next command finds its session open: a login takes longer than most of what follows

@@ -53,6 +53,8 @@ struct visit {
     uint32_t leader_id;
     uint64_t version;  /* Of the record it was decided on. */
     uint64_t deadline; /* uv_now() */
+    bool has_readable; /* Not from a leader of an earlier release. */
+    nodeset readable;
     bool is_running;
     struct command command;
 };
@@ -137,24 +139,13 @@ static bool remove_missing(struct round *round, uint32_t controller_id)
     return true;
 }
 
-static nodeset find_readable(const struct core *core)
-{
-    nodeset readable = 0;
-    for (uint32_t i = 0; core != NULL && i < NODES_MAX; i++) {
-        struct node_status status;
-        core_node_status(core, i, &status);
-        readable |= status.readable ? NODE_BIT(i) : 0;
-    }
-    return readable;
-}
-
 /* `replicas` is repeated until a lost controller is back, and all others would tell their frontends the same every few
  * seconds. So a repeat lasts until its deadline, unless there is something new to tell. */
 static bool is_drawn_out(const struct round *round)
 {
+    const struct core *core = clusters_find(round->everywhere->options.clusters, round->cluster);
     return round->event == HOOK_REPLICAS && round->is_repeat &&
-           round->readable ==
-               find_readable(clusters_find(round->everywhere->options.clusters, round->cluster));
+           round->readable == (core != NULL ? executor_find_replicas(core) : 0);
 }
 
 static void add_result(struct round *round, uint32_t controller_id, int code, const struct result *result)
@@ -234,7 +225,7 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
     round->event = command->hook;
     round->needs_all = is_for_all;
     round->is_repeat = core->hooks[command->hook].failures > 0;
-    round->readable = find_readable(core);
+    round->readable = executor_find_replicas(core);
     (void)snprintf(round->cluster, sizeof round->cluster, "%s", core->cluster);
     round->n_missing = round->n_awaited = 1;
     round->missing[0].id = OURSELVES;
@@ -249,8 +240,9 @@ void everywhere_ask(struct everywhere *everywhere, const struct core *core, cons
             continue;
         }
         int sent = peers_send(options->peers, status.peers[i].member.id,
-                              json_pack("{s:s, s:s, s:I, s:o}", "kind", "hooks", "cluster", core->cluster,
-                                        "version", (json_int_t)core->record.version, "command",
+                              json_pack("{s:s, s:s, s:I, s:I, s:o}", "kind", "hooks", "cluster",
+                                        core->cluster, "readable", (json_int_t)round->readable, "version",
+                                        (json_int_t)core->record.version, "command",
                                         fields_encode(&command_schema, command)));
         if (sent == ERR_OK || round->needs_all) {
             round->missing[round->n_missing++] = status.peers[i].member;
@@ -304,6 +296,20 @@ static struct visit *find_due(const struct everywhere *everywhere, const struct 
     return visit;
 }
 
+/* The leader repeats `replicas` only when its own list changes, so another list would stay in the poolers for good. And
+ * only the leader hears of planned stops. */
+static nodeset choose_replicas(const struct visit *visit, const struct core *core)
+{
+    if (visit->command.hook != HOOK_REPLICAS || !visit->has_readable) {
+        return executor_find_replicas(core);
+    }
+    nodeset replicas = 0;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        replicas |= core->record.nodes[i].spec.name[0] != '\0' ? visit->readable & NODE_BIT(i) : 0;
+    }
+    return replicas;
+}
+
 void everywhere_go_on(struct everywhere *everywhere, const struct core *core)
 {
     uint64_t now = uv_now(everywhere->options.loop);
@@ -311,7 +317,8 @@ void everywhere_go_on(struct everywhere *everywhere, const struct core *core)
         visit->is_running = true;
         if (visit->deadline > now && visit->command.epoch == core->record.epoch && !core->leads) {
             visit->command.deadline_ms = visit->deadline - now;
-            executor_run(everywhere->options.executor, core, &visit->command);
+            executor_run_with(everywhere->options.executor, core, &visit->command,
+                              choose_replicas(visit, core));
         } else { /* The record tells of another recovery by now. */
             answer_leader(everywhere, visit->local_id, ERR_CANCELED,
                           &(struct result){.text = "canceled: a newer command replaced it"});
@@ -338,6 +345,8 @@ static void run_for_leader(struct everywhere *everywhere, uint32_t leader_id, co
         .leader_id = leader_id,
         .version = (uint64_t)json_integer_value(json_object_get(json, "version")),
         .deadline = uv_now(everywhere->options.loop) + command.deadline_ms,
+        .has_readable = json_is_integer(json_object_get(json, "readable")),
+        .readable = (nodeset)json_integer_value(json_object_get(json, "readable")),
         .command = command,
     };
     (void)snprintf(visit->cluster, sizeof visit->cluster, "%s", cluster);
