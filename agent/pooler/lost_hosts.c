@@ -20,7 +20,6 @@ enum {
     SWEEP_EVERY_MS = 1000,
     DROPPED_EVERY_MS = 2000,
     DROPPED_RETRANSMITS = 5, /* The kernel gets there after 6 s. */
-    DROPPED_PROBES = 2,      /* Keepalives, or probes of a closed window. Any answer resets the count. */
     DROPPED_SILENT_MS = 5000,
     ROUTES_SIZE = 64 * 1024,
 };
@@ -130,14 +129,14 @@ static bool is_server_port(const struct routing *routing, long port)
     return false;
 }
 
-/* A receiver that has only stopped reading still acknowledges. */
+/* A receiver that has only stopped reading still acknowledges. Keepalives end a connection that has nothing to send. */
 static bool is_dropped(int fd, const void *routing)
 {
     struct tcp_info info;
     struct sockaddr_in6 peer = {0};
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
            info.tcpi_state == TCP_ESTABLISHED && info.tcpi_last_ack_recv >= DROPPED_SILENT_MS &&
-           (info.tcpi_retransmits >= DROPPED_RETRANSMITS || info.tcpi_probes >= DROPPED_PROBES) &&
+           info.tcpi_retransmits >= DROPPED_RETRANSMITS &&
            getpeername(fd, (struct sockaddr *)&peer, &(socklen_t){sizeof peer}) == 0 &&
            is_server_port(routing, ntohs(peer.sin6_port));
 }

@@ -16,7 +16,7 @@
 #define CERTIFICATE_SETTINGS "ssl,ssl_cert_file,ssl_key_file"
 #define TUNED_SETTINGS                                                                                       \
     "wal_keep_size,max_slot_wal_keep_size,wal_sender_timeout,password_encryption,hot_standby_feedback,"      \
-    "sync_replication_slots,tcp_keepalives_idle,tcp_keepalives_interval"
+    "sync_replication_slots,tcp_keepalives_idle,tcp_keepalives_interval,tcp_keepalives_count"
 
 typedef bool (*line_test)(const char *line, const void *data);
 
@@ -230,7 +230,8 @@ static bool is_own_pooler_setting(const char *key, const char *value)
         "listen_addr=*,pool_mode=transaction,max_client_conn=800,ignore_startup_parameters=extra_float_digits,"
         "auth_type=hba,auth_type=scram-sha-256,auth_type=md5,client_tls_sslmode=require,server_tls_sslmode=prefer,"
         "server_tls_sslmode=require,server_tls_sslmode=verify-ca,server_login_retry=1,listen_backlog=4096,"
-        "server_idle_timeout=3,tcp_keepidle=10,tcp_keepintvl=10,default_pool_size,max_db_connections,"
+        "server_idle_timeout=3,tcp_keepidle=10,tcp_keepintvl=10,tcp_keepintvl=2,tcp_keepcnt=8,"
+        "default_pool_size,max_db_connections,"
         "client_tls_ecdhcurve=prime256v1,log_stats=0,max_user_connections,logfile=,pidfile=,"
         "unix_socket_dir=/run/postgresql";
     return text_lists(written, key) || text_lists(written, text_printf("%s=%s", key, value)) ||

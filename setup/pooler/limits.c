@@ -10,7 +10,8 @@ static const char *replace_timeouts(const struct setup *setup, const char *ini)
     ini = block_replace(ini, "settings", "tcp_user_timeout = 2000\n", "");
     ini = block_replace(ini, "settings", "server_connect_timeout = 5\n", "");
     ini = block_replace(ini, "settings", "tcp_keepidle = 1\n", is_new ? "tcp_keepidle = 10\n" : "");
-    return block_replace(ini, "settings", "tcp_keepintvl = 1\n", is_new ? "tcp_keepintvl = 10\n" : "");
+    return block_replace(ini, "settings", "tcp_keepintvl = 1\n",
+                         is_new ? "tcp_keepintvl = 2\ntcp_keepcnt = 8\n" : "");
 }
 
 bool pooler_is_of_old_release(const struct setup *setup)

@@ -94,7 +94,8 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"log_stats", "0", false}, /* A line every minute, also when idle. SHOW STATS has the figures. */
         /* No tcp_user_timeout: it would also cut a client that pauses in reading. */
         {"tcp_keepidle", "10", false},
-        {"tcp_keepintvl", "10", false},
+        {"tcp_keepintvl", "2", false},
+        {"tcp_keepcnt", "8", false},
     };
     json_t *settings = keep_json(json_object());
     for (size_t i = 0; i < sizeof wanted / sizeof wanted[0]; i++) {

@@ -221,7 +221,8 @@ static void tune_keepalives(struct setup *setup, struct session *session)
     if (session_holds(session, "NOT EXISTS (SELECT FROM pg_settings WHERE source <> 'default'"
                                " AND starts_with(name, 'tcp_keepalives_'))")) {
         set(setup, "tcp_keepalives_idle", "10");
-        set(setup, "tcp_keepalives_interval", "10");
+        set(setup, "tcp_keepalives_interval", "2");
+        set(setup, "tcp_keepalives_count", "8");
     }
 }
 

@@ -275,6 +275,20 @@ def test_the_agent_follows_a_moved_data_directory(lab):
 
 
 @pytest.mark.on_request
+def test_the_locks_of_a_dead_client_are_released(site):
+    primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
+    with host.network():
+        connections = [psycopg2.connect(dsn) for dsn in (site.dsn, POOLED_DSN)]
+    for connection in connections:
+        connection.cursor().execute("SELECT pg_advisory_xact_lock_shared(78)")
+    site.lab.isolate(host)
+    wait_for(lambda: primary.value("SELECT pg_try_advisory_xact_lock(78)::int"), "both sessions have ended",
+             timeout=35, every=0.5)
+    for connection in connections:
+        connection.close()
+
+
+@pytest.mark.on_request
 def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     primary = site.wait_healthy(can_fail_over=True)
     stale = site.others(primary)[0]
