@@ -26,6 +26,7 @@ static const char question[] =
 enum { STAMP, IN_RECOVERY, IS_READ_ONLY, COLUMN_NR };
 
 struct attempt {
+    bool was_denied; /* The pooler itself has refused the role. */
     uv_loop_t *loop;
     struct pg_session *session; /* One callback is pending on it. */
     struct pg_session **keeper; /* NULL: it is closed in the end. */
@@ -64,6 +65,11 @@ static void on_primary_login(struct pg_session *session, void *data, const struc
         attempt->outcome.state = PATH_FULL;
         COPY(attempt->outcome.detail, err->message);
     }
+    /* The rules may admit the application all the same. */
+    if (err != NULL && strcmp(err->sqlstate, "28000") == 0 && attempt->was_denied) {
+        attempt->outcome.state = PATH_UNTESTABLE;
+        COPY(attempt->outcome.detail, err->message);
+    }
     bool lacks_password = state == PATH_UNTESTABLE || (err != NULL && strcmp(err->sqlstate, "28P01") == 0);
     finish(attempt, lacks_password ? NULL : &attempt->outcome);
 }
@@ -96,6 +102,7 @@ static void fail(struct attempt *attempt, const struct error *err, const char *d
     if (attempt->is_direct && path_is_role_denied(err)) {
         outcome->state = PATH_UNTESTABLE;
     }
+    attempt->was_denied = frontend_login_was_denied(err);
     const struct pg_target target = aim_at_primary(attempt);
     struct pg_session *direct;
     if (attempt->login.is_probe_role &&

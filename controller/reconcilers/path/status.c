@@ -136,7 +136,7 @@ static void compose_hint(const struct core *core, const struct path_outcome *out
     case PATH_FULL: hint = "Close idle clients, or raise the limit that the error names."; break;
     case PATH_UNTESTABLE:
         hint =
-            "Correct its dsn under `frontends`, and put the role's password into each controller's passfile.";
+            "Check its dsn under `frontends`, that each controller's passfile has the role's password, and that pg_hba.conf admits the role from each controller.";
         break;
     case PATH_REFUSING:
         hint =
