@@ -205,8 +205,8 @@ int agent_launch(const struct setup *setup, struct error *err);
 /* The steps, in their order. */
 extern const struct step server_unit_step;
 extern const struct step major_upgrade_step, start_step, credentials_step, aside_step, unpack_step,
-    settings_step, access_step, restart_step, roles_step, application_step, probe_step, login_step,
-    grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step, units_step,
-    limits_step, policy_step, lists_step, witness_units_step, controller_step;
+    settings_step, access_step, own_rules_step, restart_step, roles_step, application_step, probe_step,
+    login_step, grant_step, refit_step, pooler_step, pools_step, binding_step, console_step, agent_step,
+    units_step, limits_step, policy_step, lists_step, witness_units_step, controller_step;
 
 #endif

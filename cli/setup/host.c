@@ -20,14 +20,14 @@
 enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
 
 static const struct step *const steps[] = {
-    &site_step,          &major_upgrade_step, &server_unit_step, &start_step,   &credentials_step,
-    &admit_step,         &aside_step,         &clone_step,       &unpack_step,  &lost_found_step,
-    &settings_step,      &access_step,        &restart_step,     &hosts_step,   &roles_step,
-    &application_step,   &probe_step,         &login_step,       &refit_step,   &grant_step,
-    &pooler_step,        &pools_step,         &binding_step,     &console_step, &agent_step,
-    &units_step,         &limits_step,        &policy_step,      &lists_step,   &vip_step,
-    &witness_units_step, &controller_step,    &member_step,      &node_step,    &endpoints_step,
-    &routes_step,        &import_step};
+    &site_step,      &major_upgrade_step, &server_unit_step, &start_step,   &credentials_step,
+    &admit_step,     &aside_step,         &clone_step,       &unpack_step,  &lost_found_step,
+    &settings_step,  &own_rules_step,     &access_step,      &restart_step, &hosts_step,
+    &roles_step,     &application_step,   &probe_step,       &login_step,   &refit_step,
+    &grant_step,     &pooler_step,        &pools_step,       &binding_step, &console_step,
+    &agent_step,     &units_step,         &limits_step,      &policy_step,  &lists_step,
+    &vip_step,       &witness_units_step, &controller_step,  &member_step,  &node_step,
+    &endpoints_step, &routes_step,        &import_step};
 enum { STEPS_NR = sizeof steps / sizeof steps[0] };
 
 static bool is_step_of(const struct host *host, const struct step *step)

@@ -177,6 +177,34 @@ static int run_access(struct setup *setup, struct error *err)
 
 const struct step access_step = {STEP_ACCESS, plan_access, run_access, false};
 
+/* An operator or a tool may have replaced the file since. Rules of their own for the roles are left alone. */
+static bool plan_own_rules(struct setup *setup)
+{
+    const char *hba;
+    if (!setup_has_done(setup, STEP_ACCESS) ||
+        file_get_as(&setup->postgres, setup->host.hba_file, &hba, NULL) != ERR_OK ||
+        strstr(hba, REPLICATION_ROLE) != NULL || refers_to_files(hba)) {
+        return false;
+    }
+    plan_add(setup, "Put back into %s, above your rules, and reload:\n%s", setup->host.hba_file,
+             text_trim(own_rules(setup)));
+    return true;
+}
+
+static int run_own_rules(struct setup *setup, struct error *err)
+{
+    const char *path = setup->host.hba_file, *old;
+    int rv = file_get_as(&setup->postgres, path, &old, err);
+    rv = rv != ERR_OK ? rv
+                      : file_edit_as(&setup->postgres, path,
+                                     text_printf("%s%s", block_format("roles", own_rules(setup)),
+                                                 block_remove(old, "roles")),
+                                     err);
+    return rv == ERR_OK ? server_reread(setup, err) : rv;
+}
+
+const struct step own_rules_step = {"own_rules", plan_own_rules, run_own_rules, true};
+
 /* --- Reload, restart or start */
 
 static bool plan_restart(struct setup *setup)

@@ -176,9 +176,10 @@ static void add_failure(struct action *action)
         action->command.node, "%s: %.200s", is_refused ? "login refused" : "no answer", err->message);
     finding->is_silent = !is_refused;
     if (is_login && strstr(err->message, "pg_hba") != NULL) {
-        finding_add_script(finding, action,
-                           "Add a line for every controller to pg_hba.conf, and reload:"
-                           " host DATABASE @ ADDRESS/32 scram-sha-256");
+        finding_add_script(
+            finding, action,
+            "Add a line for every controller to pg_hba.conf, and reload:"
+            " host DATABASE @ ADDRESS/32 scram-sha-256. Repeating \"pgregent init\" or \"pgregent join\" on a host puts back all lines of pgregent's roles.");
     } else if (is_login) {
         explain_password(action, finding);
     } else if (is_missing_database) {
