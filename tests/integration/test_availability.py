@@ -289,6 +289,36 @@ def test_the_locks_of_a_dead_client_are_released(site):
 
 
 @pytest.mark.on_request
+def test_a_replaced_pg_hba_conf_is_no_outage_and_gets_its_lines_back(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    client = site.client()
+    for machine in site.machines:
+        machine.run(f"cat >{machine.etc}/pg_hba.conf; systemctl reload {machine.unit}",
+                    "local all postgres peer\nhost app app 10.0.0.0/16 scram-sha-256\n")
+    wait_for(lambda: {each["state"] for each in db1.status()["path"]["frontends"]} == {"untestable"},
+             "the poolers refuse the probe", every=0.5)
+    assert "NOT accepting" not in db1.run("pgregent status", expect=None)
+    for machine, command in (db1, "init"), (db2, "join"), (db3, "join"):
+        assert "Put back" in machine.run(f"pgregent {command} --yes")
+    assert not client.failures()
+    site.make_primary(db2)
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_a_locale_that_a_node_lacks_is_named(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    db1.run("cp -r /usr/lib/locale/C.utf8 /usr/lib/locale/xx_XX.utf8")
+    db1.sql("CREATE DATABASE shop TEMPLATE template0 LOCALE 'xx_XX.utf8'")
+    site.wait_caught_up()
+    lines = [line for line in db1.run("pgregent check").splitlines() if "xx_XX.utf8" in line]
+    assert [name for name in ("db1", "db2", "db3") if name in " ".join(lines)] == ["db2", "db3"], lines
+    wait_problem(db1, "xx_XX.utf8")
+
+
+@pytest.mark.on_request
 def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     primary = site.wait_healthy(can_fail_over=True)
     stale = site.others(primary)[0]
