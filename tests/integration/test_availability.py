@@ -319,6 +319,27 @@ def test_a_locale_that_a_node_lacks_is_named(lab):
 
 
 @pytest.mark.on_request
+def test_a_copy_under_a_standbys_name_stops_counting(site):
+    old, client = site.wait_healthy(can_fail_over=True), site.client()
+    standby, copy = site.others(old)
+    name = old.value(f"SELECT application_name FROM pg_stat_replication WHERE client_addr = '{standby.address}'"
+                     " AND sync_priority > 0")
+    source = (f"host={old.address} application_name={name} user=pgregent_replicator"
+              " passfile=/etc/pgregent/replication.pgpass")
+    copy.run("install -d -o postgres /tmp/copy; systemd-run --unit copy --uid postgres -p Restart=always"
+             f" -p StartLimitIntervalSec=0 {copy.bin}/pg_receivewal --no-loop --synchronous -D /tmp/copy -d '{source}'")
+    try:
+        wait_problem(old, f"a server at {copy.address} acknowledges commits under the name of standby {standby.name}")
+        client.wait_write(other_than=old.address)
+        new = site.wait_healthy(can_fail_over=True)
+        assert name not in new.value("SHOW synchronous_standby_names")
+        assert "standby_impersonated" not in str(new.status()["problems"]) and not client.failures()
+    finally:
+        copy.run("systemctl stop copy; rm -r /tmp/copy")
+    client.stop()
+
+
+@pytest.mark.on_request
 def test_config_names_a_stale_pooler_although_the_version_needs_a_restart(site):
     primary = site.wait_healthy(can_fail_over=True)
     stale = site.others(primary)[0]

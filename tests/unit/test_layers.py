@@ -29,7 +29,7 @@ LAYERS = [
     "controller/diagnosis controller/act/executor",
     "controller/reconcilers",
     "controller/reconcilers/runner controller/reconcilers/archive",
-    "controller/reconcilers/slots controller/reconcilers/reads"
+    "controller/reconcilers/slots controller/reconcilers/reads controller/reconcilers/impostors"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
     "controller/reconcilers/settings",

@@ -244,7 +244,7 @@ void executor_attend(struct executor *executor, const struct core *core)
         impostor_learn_address(executor, server, &record->nodes[i].spec);
         struct node_status status;
         core_node_status(core, i, &status);
-        uint32_t impostor = i == record->primary ? impostor_find(executor, core) : 0;
+        uint32_t impostor = i == record->primary ? impostor_expose(executor, core) : 0;
         if (status.verdict != VERDICT_UP || (server->session != NULL && !server->is_spare && impostor == 0)) {
             continue;
         }

@@ -69,7 +69,7 @@ static bool is_impostor(struct executor *executor, const struct core *core, cons
     return (!streams && !is_in_doubt) || n_namesakes > 1;
 }
 
-uint32_t impostor_find(struct executor *executor, const struct core *core)
+bool impostor_find(struct executor *executor, const struct core *core, struct impostor *ret_impostor)
 {
     const struct record *record = &core->record;
     const struct rule *rule = &record->rules[record->n_rules - 1];
@@ -83,16 +83,30 @@ uint32_t impostor_find(struct executor *executor, const struct core *core)
             (void)standby_name_format(record, rule->names[n], rule->epoch, name, sizeof name);
             if (strcmp(name, sender->name) == 0 &&
                 is_impostor(executor, core, primary, sender, rule->names[n])) {
-                log_error("node.impostor",
-                          "cluster=%s node=%s address=%s message=\"acknowledges commits as %s\" msg=\"another server"
-                          " streams under this standby's name and is being disconnected; stop it or change"
-                          " its application_name\"",
-                          core->cluster, record->nodes[rule->names[n]].spec.name, sender->address, name);
-                return sender->pid;
+                *ret_impostor = (struct impostor){.node = rule->names[n], .pid = sender->pid};
+                (void)memcpy(ret_impostor->address, sender->address, sizeof ret_impostor->address);
+                return true;
             }
         }
     }
-    return 0;
+    return false;
+}
+
+uint32_t impostor_expose(struct executor *executor, const struct core *core)
+{
+    const struct record *record = &core->record;
+    struct impostor it;
+    char name[64];
+    if (!impostor_find(executor, core, &it)) {
+        return 0;
+    }
+    (void)standby_name_format(record, it.node, record_newest_rule(record)->epoch, name, sizeof name);
+    log_error("node.impostor",
+              "cluster=%s node=%s address=%s message=\"acknowledges commits as %s\" msg=\"another server"
+              " streams under this standby's name and is being disconnected; stop it or change"
+              " its application_name\"",
+              core->cluster, record->nodes[it.node].spec.name, it.address, name);
+    return it.pid;
 }
 
 void run_expel(struct action *action, int step)

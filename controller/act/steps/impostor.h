@@ -4,8 +4,16 @@
 
 #include "controller/act/action/action.h"
 
-/* Process id of a walsender that counts as a standby of the steady cluster and is none; 0: there is none. */
-uint32_t impostor_find(struct executor *executor, const struct core *core);
+/* A walsender that counts as the standby @node of the steady cluster, and is none. */
+struct impostor {
+    uint32_t node, pid;
+    char address[ADDRESS_SIZE];
+};
+
+bool impostor_find(struct executor *executor, const struct core *core, struct impostor *ret_impostor);
+
+/* The process id of such a walsender, which is logged; 0: there is none. */
+uint32_t impostor_expose(struct executor *executor, const struct core *core);
 
 /* Brings server->replicates_from up to date, at once or later. */
 void impostor_learn_address(struct executor *executor, struct server *server, const struct node_spec *node);
