@@ -43,8 +43,8 @@ struct news {
     char server_error[REASON_SIZE];
     char vacant[REASON_SIZE / 2]; /* Its data_dir, if no server runs there. */
     uint64_t astray_since_ms;     /* Since when the node has been up all the same; 0: it is not. */
-    bool has_replayed;       /* Its start has made progress, */
-    uint64_t replay_idle_ms; /* for the last time so long ago. */
+    bool has_replayed;            /* Its start has made progress, */
+    uint64_t replay_idle_ms;      /* for the last time so long ago. */
     enum pooler_state pooler;
     uint64_t pooler_since_ms;
     char pooler_reason[REASON_SIZE];
