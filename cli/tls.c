@@ -10,9 +10,10 @@ int run_tls(struct cli *cli)
     const char *directory = cli->arguments[1], *controllers = cli->options[OPTION_CONTROLLERS];
     const char *group = cli->options[OPTION_GROUP], *agents = cli->options[OPTION_AGENTS];
     struct error err = {0};
-    if (strcmp(cli->arguments[0], "init") != 0 || (controllers == NULL && agents == NULL)) {
-        return complain(EXIT_USAGE,
-                        "usage: pgregent tls init DIR --controllers NAME=ADDRESS,... [--agents CLUSTER/NODE,...]");
+    if (strcmp(cli->arguments[0], "init") != 0 || (controllers == NULL && agents == NULL && group == NULL)) {
+        return complain(
+            EXIT_USAGE,
+            "usage: pgregent tls init DIR --controllers NAME=ADDRESS,... [--agents CLUSTER/NODE,...]");
     }
     if (((group != NULL || controllers == NULL) && certificates_make_ca(directory, group, &err) != ERR_OK) ||
         (controllers != NULL && certificates_init(directory, controllers, &err) != ERR_OK) ||

@@ -16,11 +16,13 @@ int require_ca(struct error *err)
     if (path_exists(CA_DIR "/ca.key")) {
         return ERR_OK;
     }
-    return error_report(err, ERR_REFUSED,
-                        PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
-                                .hint = "Run the command where you ran \"pgregent init\" or, since then, "
-                                        "\"pgregent site takeover\". Or restore " CA_DIR
-                                        " here from your backup."));
+    return error_report(
+        err, ERR_REFUSED,
+        PROBLEM(.code = "ca_missing", .message = "this host does not have the CA",
+                .hint =
+                    "Run the command where you ran \"pgregent init\" or, since then, "
+                    "\"pgregent site takeover\". Or restore " CA_DIR
+                    " here from your backup. Without one, see docs/reference/security.md#replace-a-lost-ca."));
 }
 
 int setup_complain(const struct error *err)

@@ -2,7 +2,8 @@
 import pytest
 
 from lab.guides import blocks
-from lab.installation import Installation
+from lab.installation import TOKEN, Installation, ask
+from lab.machines import Machine
 from lab.waits import wait_for
 
 
@@ -60,3 +61,34 @@ def test_certificates_are_renewed_and_the_ca_is_replaced_while_a_client_writes(l
 
     site.make_primary(db3)
     assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_a_host_joins_after_the_only_copy_of_the_ca_was_lost(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    client = site.client(pooler=db2)
+    db1.power_off()
+    resumed = client.wait_write(other_than=db1.address).end
+    wait_for(lambda: not db2.status()["busy"], "the failover is over", every=0.5)
+    db2.run("pgregent node remove db1 --yes")
+    site.machines = [db2, db3]
+    assert "replace-a-lost-ca" in db2.run("pgregent invite", expect=3)
+
+    create, rotate = blocks("reference/security.md", "Replace a lost CA")
+    db2.run(create)
+    roots = lab.directory / "roots.crt"
+    roots.write_text(db2.run("cat /etc/pgregent/ca/server/ca.crt"))
+    renew(site, site.machines)
+    db2.run(rotate)
+    db2.run("systemctl is-active pgregent-rotation")
+
+    db4 = Machine(lab, "db4", "10.0.0.14", site.version)
+    db4.run("apt install ./pgregent_*.deb postgresql pgbouncer", typed="y\n")
+    db4.run("pgregent join", typed=f"{TOKEN.search(db2.run('pgregent invite'))[1]}\ny\n")
+    site.machines.append(db4)
+    site.wait_healthy(can_fail_over=True)
+    for machine in site.machines:
+        dsn = f"{site.pooled_dsn} host={machine.address} sslmode=verify-full sslrootcert={roots}"
+        assert ask(site.application, dsn, "SELECT NOT pg_is_in_recovery()")
+    assert client.failures(resumed) == [] and site.verdict().sound
