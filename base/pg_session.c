@@ -613,6 +613,11 @@ int pg_session_server_version(const struct pg_session *session)
     return PQserverVersion(session->conn);
 }
 
+const SSL *pg_session_tls(const struct pg_session *session)
+{
+    return PQsslStruct(session->conn, "OpenSSL");
+}
+
 const char *pg_session_address(const struct pg_session *session)
 {
     const char *address = PQhostaddr(session->conn);

@@ -11,6 +11,7 @@
 #define BASE_PG_SESSION_H
 
 #include <libpq-fe.h>
+#include <openssl/types.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -83,6 +84,9 @@ int pg_session_socket(const struct pg_session *session);
 
 /* Such as 150018. */
 int pg_session_server_version(const struct pg_session *session);
+
+/* NULL without TLS. */
+const SSL *pg_session_tls(const struct pg_session *session);
 
 /* Where it got to, as text: the name of a host may lead elsewhere by now. Empty for a Unix socket. */
 const char *pg_session_address(const struct pg_session *session);

@@ -1,11 +1,12 @@
 """"can fail over now: yes" is true: prerequisites are re-checked, nodes are compared, and switchovers are gated."""
 import contextlib
 import re
+import subprocess
 
 import psycopg2.extras
 import pytest
 
-from lab import hosts, postgres
+from lab import clocks, hosts, postgres
 from lab.controllers import CLUSTER, Controllers
 from lab.hosts import wait_for
 
@@ -278,3 +279,25 @@ def test_without_a_quorum_the_answer_is_no(site):
         for member in others:
             member.start()
     site.wait_ready()
+
+
+def test_an_issuer_that_expires_before_the_certificate_of_a_server_is_named(site):
+    standby = site.roles()[1]
+
+    def issue(ca_days):
+        """The CA was made a year ago. The server's own certificate is new, and lasts only two days."""
+        request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+        subprocess.run(f"""LD_PRELOAD={clocks.LIBRARY} FAKETIME=-365d FAKETIME_DISABLE_SHM=1 \\
+                               {request} -subj /CN=own -keyout own-ca.key -out own-ca.crt -days {365 + ca_days}
+                           {request} -subj /CN=db -CA own-ca.crt -CAkey own-ca.key -keyout own.key -out own.crt -days 2
+                           cat own-ca.crt >>own.crt; chown --reference . own*""",
+                       shell=True, check=True, cwd=standby.data)
+
+    issue(ca_days=1)
+    with with_setting(standby, "ssl = on\nssl_cert_file = 'own.crt'\nssl_key_file = 'own.key'"):
+        assert site.problems().count("certificate expires") == 1
+        site.wait_warning(standby.name, "a CA in the chain of its certificate expires")
+        assert site.group.status()["failover_ready"]["ready"]
+        issue(ca_days=40)
+        standby.configure()
+        assert "certificate expires" not in site.problems()

@@ -111,4 +111,7 @@ void adoption_refuse_old_stamps(struct action *action);
 /* Reports what an adoption would change on @node. */
 void adoption_announce(struct action *action, uint32_t node);
 
+/* Of the session action->look. */
+void check_server_certificate(struct action *action);
+
 #endif

@@ -4,6 +4,6 @@ readiness = static_library('readiness', 'finding.c', 'readiness.c', dependencies
 readiness_dep = declare_dependency(link_with: readiness, dependencies: readiness_needs)
 
 # The prerequisite checks, which run as actions.
-check = static_library('check', 'access.c', 'adoption.c', 'check.c', 'compare.c', 'findings.c', 'hba.c',
-  'node.c', 'requirements.c', 'slots.c', 'survey.c', dependencies: snapshot_dep)
+check = static_library('check', 'access.c', 'adoption.c', 'certificate.c', 'check.c', 'compare.c', 'findings.c',
+  'hba.c', 'node.c', 'requirements.c', 'slots.c', 'survey.c', dependencies: snapshot_dep)
 check_dep = declare_dependency(link_with: check, dependencies: [readiness_dep, snapshot_dep])

@@ -180,6 +180,10 @@ static void add_failure(struct action *action)
             finding, action,
             "Add a line for every controller to pg_hba.conf, and reload:"
             " host DATABASE @ ADDRESS/32 scram-sha-256. Repeating \"pgregent init\" or \"pgregent join\" on a host puts back all lines of pgregent's roles.");
+    } else if (is_login && strstr(err->message, "certificate") != NULL && *err->sqlstate == '\0') {
+        finding_set_fix(finding,
+                        "The server's certificate must be valid, name this address, and be from a CA in"
+                        " ~/.postgresql/root.crt of the controller's user.");
     } else if (is_login) {
         explain_password(action, finding);
     } else if (is_missing_database) {
@@ -306,6 +310,7 @@ void run_inspection(struct action *action, int step)
     case ASK: action_ask(action, action->look, SEEN, "%s", facts_sql); return;
     case SEEN:
         take_facts(action);
+        check_server_certificate(action);
         ask_for_replicator(action, REPLICATOR);
         return;
     case REPLICATOR:
