@@ -25,7 +25,7 @@ static bool is_standby(const struct job *job)
 {
     enum control_state state = control_read_state(job->data);
     return state == CONTROL_IN_ARCHIVE_RECOVERY || state == CONTROL_SHUT_DOWN_IN_RECOVERY ||
-           path_exists(TEXT("%s/backup_label", job->data));
+           (path_exists(TEXT("%s/backup_label", job->data)) && !backup_label_is_of_primary(job->data));
 }
 
 static uint64_t count_transactions(const json_t *report)

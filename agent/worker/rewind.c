@@ -409,6 +409,10 @@ static void prepare(struct rejoin *rejoin)
                                    .message = TEXT("cannot read pg_control or the WAL in %s", job->data),
                                    .hint = "Check its disks, or run \"pgregent node reclone\"."));
     }
+    /* A standby would wait for ever for the end of that backup. Without the label, a restored copy would be corrupt. */
+    if (backup_label_is_of_primary(job->data)) {
+        job_ask_for_clone(job, "has the backup_label of an exclusive backup" NEEDS_CLONE);
+    }
     require_readable_wal(job);
     uint64_t limit = find_limit(rejoin);
     if (has_own_timeline(rejoin)) {

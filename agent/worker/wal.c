@@ -202,7 +202,8 @@ bool wal_remove_future_prepared(struct job *job, const struct wal *wal)
 
 bool backup_label_parse(const char *text, struct backup_label *ret_label)
 {
-    *ret_label = (struct backup_label){0};
+    *ret_label =
+        (struct backup_label){.is_exclusive = strstr(text, "\nBACKUP METHOD: pg_start_backup\n") != NULL};
     ret_label->start.timeline = (uint32_t)strtoul(TEXT("%.8s", text_after(text, " (file ")), NULL, 16);
     return ret_label->start.timeline != 0 && lsn_after(text, "START WAL LOCATION: ", &ret_label->start.lsn) &&
            lsn_after(text, "CHECKPOINT LOCATION: ", &ret_label->checkpoint_lsn);
@@ -212,6 +213,13 @@ bool backup_label_read(const char *directory, struct backup_label *ret_label)
 {
     char text[1024];
     return backup_label_parse(file_head(TEXT("%s/backup_label", directory), text, sizeof text), ret_label);
+}
+
+bool backup_label_is_of_primary(const char *directory)
+{
+    struct backup_label label;
+    return backup_label_read(directory, &label) && label.is_exclusive &&
+           !path_exists(TEXT("%s/standby.signal", directory));
 }
 
 uint64_t history_find_end(const char *history, uint32_t timeline)

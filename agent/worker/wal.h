@@ -57,10 +57,15 @@ bool wal_remove_future_prepared(struct job *job, const struct wal *wal);
 struct backup_label {
     struct position start;
     uint64_t checkpoint_lsn;
+    bool is_exclusive;
 };
 
 bool backup_label_parse(const char *text, struct backup_label *ret_label);
 bool backup_label_read(const char *directory, struct backup_label *ret_label);
+
+/* Before PostgreSQL 15, an exclusive backup puts its label into the directory of the primary itself. After a crash, that
+ * looks exactly like the backup. */
+bool backup_label_is_of_primary(const char *directory);
 
 /* Where @timeline ends according to the text of a history file; 0 if it is not there. */
 uint64_t history_find_end(const char *history, uint32_t timeline);

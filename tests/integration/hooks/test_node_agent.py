@@ -295,3 +295,19 @@ def test_a_clone_restores_from_pgbackrest_and_falls_back_to_the_primary(servers,
     # It may have acknowledged commits that no backup has (R11).
     assert act(pg3, "reclone", 5, pg2, PGREGENT_LISTED=1) == 0
     assert "the commits that this one has acknowledged" in capsys.readouterr().out
+
+
+@pytest.mark.versions
+@pytest.mark.on_request
+def test_a_primary_that_crashed_during_an_exclusive_backup_is_cloned(servers):
+    if int(postgres.version()) >= 15:
+        pytest.skip("PostgreSQL 15 has removed exclusive backups")
+    pg1, pg2, _ = servers
+    pg1.sql("SELECT pg_start_backup('snapshot', true)")
+    end = pg1.value("SELECT pg_current_wal_lsn()")
+    wait_for(lambda: pg2.value("SELECT pg_last_wal_replay_lsn() >= %s", [end]), "pg2 has all WAL")
+    pg1.kill()
+    promote(pg2)
+    assert act(pg1, "rejoin", 2, pg2) == 2
+    assert act(pg1, "reclone", 2, pg2) == 0
+    assert_follows(pg1, pg2, 2)
