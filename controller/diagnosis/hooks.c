@@ -43,6 +43,23 @@ static bool is_retried(const struct core *core, const struct hook_result *hook)
            (hook->event != HOOK_FENCE || record_is_unsettled(&core->record));
 }
 
+/* A guarded hook that has missed a `switch` routes its pooler at the next `replicas`. */
+static bool has_caught_up(const struct core *core, const struct hook_result *hook)
+{
+    const struct record *record = &core->record;
+    if (hook->event != HOOK_SWITCH || hook->final || is_retried(core, hook) ||
+        strchr(hook->name, '@') == NULL) {
+        return false;
+    }
+    for (const struct hook_result *it = record->ledger; it < record->ledger + record->n_ledger; it++) {
+        if (it->event == HOOK_REPLICAS && it->done && it->epoch == hook->epoch &&
+            it->time_ms > hook->time_ms && strcmp(it->name, hook->name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void report_failure(struct report *report, const struct hook_result *hook)
 {
     const char *last_line = strrchr(hook->output, '\n');
@@ -71,7 +88,7 @@ void report_hooks(struct report *report)
         /* Failed repairs are told with their node, and the other events of an earlier step are over. */
         bool is_told = hook_routes_clients(hook) || hook->event == HOOK_NOTIFY || hook->event == HOOK_FENCE;
         /* `hooks run`, with which `join` ends, marks a hook as not done before it has run. */
-        if (!hook->done && hook->exit_code != 0 && is_told &&
+        if (!hook->done && hook->exit_code != 0 && is_told && !has_caught_up(report->core, hook) &&
             hook_is_current(record, report->input->members, hook)) {
             report_failure(report, hook);
         }

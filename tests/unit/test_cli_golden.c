@@ -405,6 +405,30 @@ static void test_lost_pooler(void **state)
     expect_cause(world, "lost-pooler", (struct problems){1, &failed_check}, REASON_POOLER_DOWN, "pg3");
 }
 
+static void test_pooler_that_missed_a_switch(void **state)
+{
+    struct world *world = *state;
+    struct record *record = &world->core.record;
+    record->ledger[record->n_ledger++] = (struct hook_result){.name = "pgbouncer@c3",
+                                                              .event = HOOK_SWITCH,
+                                                              .epoch = record->epoch,
+                                                              .exit_code = 1,
+                                                              .time_ms = NOW_MS};
+    struct hook_result *replicas = &record->ledger[record->n_ledger++];
+    *replicas = (struct hook_result){.name = "pgbouncer@c3",
+                                     .event = HOOK_REPLICAS,
+                                     .epoch = record->epoch,
+                                     .done = true,
+                                     .time_ms = NOW_MS - 1};
+    world->core.hooks[HOOK_SWITCH].state = TASK_DONE;
+    pgregent(world, EXIT_DONE, "status");
+    assert_non_null(strstr(run.out.text, "may reach the wrong server"));
+
+    replicas->time_ms = NOW_MS + 1;
+    pgregent(world, EXIT_DONE, "status");
+    assert_null(strstr(run.out.text, "may reach the wrong server"));
+}
+
 static void test_impaired_standby(void **state)
 {
     struct world *world = *state;
@@ -566,9 +590,9 @@ int main(void)
         TEST(test_planned_work),   TEST(test_restarting),       TEST(test_restart_failed),
         TEST(test_clone_progress), TEST(test_pooler_misrouted), TEST(test_poolers_refuse),
     };
-    const struct CMUnitTest causes[] = {INSTALLED(test_lost_host), INSTALLED(test_lost_pooler),
-                                        INSTALLED(test_impaired_standby),
-                                        INSTALLED(test_blocked_by_stopped_standby)};
+    const struct CMUnitTest causes[] = {
+        INSTALLED(test_lost_host), INSTALLED(test_lost_pooler), INSTALLED(test_pooler_that_missed_a_switch),
+        INSTALLED(test_impaired_standby), INSTALLED(test_blocked_by_stopped_standby)};
     const struct CMUnitTest sites[] = {
         TEST(test_sites_commit_anywhere), TEST(test_sites_commit_elsewhere),
         INSTALLED(test_lost_site),        INSTALLED(test_lost_site_with_quorum),
