@@ -86,6 +86,17 @@ static void fail(struct client *client, enum agent_code code, struct problem pro
     json_decref(answer);
 }
 
+/* The leader compares this with what its probes find. */
+static void locate_server(const char *data, json_t *result)
+{
+    struct postmaster postmaster;
+    if (!postmaster_read(data, &postmaster)) {
+        (void)json_object_set_new(result, "vacant", json_printable(data));
+    } else if (strcmp(postmaster.status, "ready") == 0) {
+        (void)json_object_set_new(result, "port", json_integer(postmaster.port));
+    }
+}
+
 static void answer_status(struct client *client)
 {
     json_t *answer =
@@ -104,10 +115,7 @@ static void answer_status(struct client *client)
     (void)json_object_set_new(json_object_get(answer, "result"), "barrier", direct_describe());
     (void)json_object_set_new(json_object_get(answer, "result"), "backup",
                               task_describe_all(&client->agent->config));
-    (void)json_object_set_new(json_object_get(answer, "result"), "vacant",
-                              postmaster_read(client->agent->config.data_dir, &(struct postmaster){0})
-                                  ? NULL
-                                  : json_printable(client->agent->config.data_dir));
+    locate_server(client->agent->config.data_dir, json_object_get(answer, "result"));
     json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
     if (discarded != NULL) {
         (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);

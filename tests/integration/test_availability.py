@@ -275,6 +275,23 @@ def test_the_agent_follows_a_moved_data_directory(lab):
 
 
 @pytest.mark.on_request
+@pytest.mark.parametrize("setting, hint", [("port = 5433", "It uses port 5433"),
+                                           ("listen_addresses = localhost", "Check listen_addresses")],
+                         ids=["port", "address"])
+def test_a_server_that_listens_elsewhere_is_not_to_be_started(site, setting, hint):
+    primary = site.wait_healthy(can_fail_over=True)
+    standby = site.others(primary)[0]
+    standby.run(f"echo '{setting}' >>{standby.etc}/postgresql.conf; systemctl restart {standby.unit}")
+    try:
+        wait_problem(primary, f"PostgreSQL on {standby.name} is running", hint)
+        assert "Start PostgreSQL" not in primary.run("pgregent status")
+    finally:
+        standby.run(f"sed -i '$d' {standby.etc}/postgresql.conf; systemctl restart {standby.unit}")
+    site.wait_healthy(can_fail_over=True)
+    assert "server_unreachable" not in str(primary.status()["problems"])
+
+
+@pytest.mark.on_request
 def test_the_locks_of_a_dead_client_are_released(site):
     primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
     with host.network():

@@ -128,6 +128,7 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     read_text(server, "unit", news->unit, sizeof news->unit);
     read_text(server, "reason", news->server_error, sizeof news->server_error);
     read_text(result, "vacant", news->vacant, sizeof news->vacant);
+    news->port = (uint32_t)json_count_at(result, "port");
     news->has_replayed = json_object_get(result, "startup") != NULL;
     news->replay_idle_ms = json_count_at(json_object_get(result, "startup"), "idle_ms");
 

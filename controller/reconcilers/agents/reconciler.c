@@ -9,8 +9,10 @@
 #include "base/revoked.h"
 #include "cluster/admission.h"
 #include "cluster/full_disk.h"
+#include "cluster/reasons.h"
 #include "controller/act/action/engine.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -239,7 +241,11 @@ static void note_astray(struct contact *contact, const struct core *core, uint32
     struct news *news = &contact->news;
     struct node_status status;
     core_node_status(core, node, &status);
-    const bool is_astray = contact->has_answered && *news->vacant != '\0' && status.verdict == VERDICT_UP;
+    const struct opinion *complaint = node_complaint(core, node);
+    const bool is_refused = status.verdict == VERDICT_DOWN && complaint != NULL &&
+                            strcmp(complaint->reason_code, REASON_CONNECTION_REFUSED) == 0;
+    const bool is_astray = contact->has_answered && (*news->vacant != '\0' ? status.verdict == VERDICT_UP
+                                                                           : news->port != 0 && is_refused);
     news->astray_since_ms = !is_astray                   ? 0
                             : news->astray_since_ms != 0 ? news->astray_since_ms
                                                          : contact->heard_ms;

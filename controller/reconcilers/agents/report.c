@@ -38,6 +38,21 @@ static void report_disk(const struct contact *contact, struct reconciler_report 
     }
 }
 
+static void report_unreachable(const struct node_spec *spec, unsigned port, struct reconciler_report *report)
+{
+    problem_list_add(
+        report->problems, REPORT_WARNING, spec->name,
+        PROBLEM(.code = "server_unreachable", .subject = spec->name,
+                .message = PHRASE("PostgreSQL on %s is running, but connections to %s port %u are refused",
+                                  spec->name, spec->host, spec->port),
+                .hint =
+                    port == spec->port
+                        ? "Check listen_addresses and the firewall on that host. If the host got its address only after PostgreSQL had started, restart PostgreSQL."
+                        : PHRASE(
+                              "It uses port %u. Change that back, or correct the node's port in the output of \"pgregent spec\" and apply it.",
+                              port)));
+}
+
 static void report_server(const struct contact *contact, const struct core *core, uint32_t node,
                           struct reconciler_report *report)
 {
@@ -46,8 +61,11 @@ static void report_server(const struct contact *contact, const struct core *core
     const char *start = *news->unit != '\0'   ? PHRASE("run \"systemctl start %s\" on its host", news->unit)
                         : container_is_here() ? "restart its container"
                                               : "start it with pg_ctl";
-    if (*news->vacant != '\0' && news->astray_since_ms != 0 &&
-        contact->heard_ms >= news->astray_since_ms + ASTRAY_AFTER_MS) {
+    const bool is_astray =
+        news->astray_since_ms != 0 && contact->heard_ms >= news->astray_since_ms + ASTRAY_AFTER_MS;
+    if (is_astray && news->port != 0) {
+        report_unreachable(&core->record.nodes[node].spec, news->port, report);
+    } else if (is_astray && *news->vacant != '\0') {
         problem_list_add(
             report->problems, REPORT_ERROR, name,
             PROBLEM(.code = "data_directory_moved", .subject = name,

@@ -42,7 +42,8 @@ struct news {
     char unit[64];
     char server_error[REASON_SIZE];
     char vacant[REASON_SIZE / 2]; /* Its data_dir, if no server runs there. */
-    uint64_t astray_since_ms;     /* Since when the node has been up all the same; 0: it is not. */
+    uint32_t port;                /* On which that server accepts connections; 0: it does not. */
+    uint64_t astray_since_ms;     /* Since when the probes have contradicted those two; 0: they do not. */
     bool has_replayed;            /* Its start has made progress, */
     uint64_t replay_idle_ms;      /* for the last time so long ago. */
     enum pooler_state pooler;
