@@ -128,7 +128,8 @@ static int place(const char *location, json_t *options, struct error *err)
 
 static int complete(json_t *options, struct error *err)
 {
-    if (json_object_get(options, "repo1-path") == NULL) {
+    /* With a repository host the path is set there, and repository_check() gives the real reason. */
+    if (json_object_get(options, "repo1-path") == NULL && json_object_get(options, "repo1-host") == NULL) {
         return error_set(err, ERR_INVALID, "no repository is named: pass --repo");
     }
     if (json_text_is(options, "repo1-type", "s3")) {

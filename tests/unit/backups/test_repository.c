@@ -131,6 +131,7 @@ static void test_programs_and_further_repositories_are_refused(void **state)
         expect_refusal("/repo", PHRASE("%s=" SECRET "\n", *name),
                        PHRASE("option %s is not supported", *name));
     }
+    expect_refusal(NULL, "repo1-host=backup\n", "option repo1-host is not supported");
     expect_refusal("/repo", "repo1-cipher-pass=\n", "repo1-cipher-pass needs a value");
     expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\rcmd=x\n", "on one line");
     expect_refusal("/repo\ncmd=x", "", "on one line");
