@@ -255,6 +255,9 @@ class Installation:
         """Stops the clients, and compares what they were promised with what all servers hold."""
         ledger = [operation for client in self._writers for operation in client.stop()]
         self.wait_caught_up()
+        for machine in self.machines:  # systemd starts a daemon again so soon that nothing else would show its crash.
+            crashes = re.findall(r"pgregent.*status=11/SEGV", machine.run("journalctl --quiet --output cat _PID=1"))
+            assert not crashes, f"{machine.name}: {crashes}"
         return check(ledger, *self.machines)
 
     # Events
