@@ -31,6 +31,7 @@ enum {
     ENTRIES_TRIED = 16,
     TOGETHER_MS = 1000,
     CLOCK_SKEW_MS = 10000, /* Of a file server. */
+    CREATION_MS = 60000,   /* CREATE DATABASE adds a file at least this often. */
     RELIST_MS = 60000,     /* inotify misses a mount, and what another host does on a file server. */
 };
 
@@ -53,6 +54,7 @@ static struct {
     int fd;
     pid_t postmaster;        /* For whose files it was opened; 0: none runs. */
     uint64_t whole_until_ms; /* Until then all files are there, unless an event arrives. */
+    struct names created;    /* The directories of databases that have had all their files. */
 } watch = {.fd = -1};
 
 static dev_t find_device(const char *path)
@@ -217,6 +219,7 @@ static void follow_postmaster(pid_t pid)
 {
     if (pid != watch.postmaster) {
         close_watch();
+        names_release(&watch.created);
         watch.postmaster = pid;
         watch.fd = pid != 0 ? inotify_init1(IN_NONBLOCK | IN_CLOEXEC) : -1;
     }
@@ -246,10 +249,20 @@ static bool take_events(void)
     return has_any;
 }
 
+/* CREATE DATABASE copies the files in any order. A report about it would still stand when its row is committed. */
+static bool is_being_created(const char *data, const char *name)
+{
+    const char *directory = TEXT("%s/base/%s", data, name);
+    struct stat status;
+    return !names_have(&watch.created, name) && stat(directory, &status) == 0 &&
+           llabs(clock_wall_ms() - status.st_mtime * 1000) < CREATION_MS &&
+           birth_ms(directory) >= birth_ms(TEXT("%s/postmaster.pid", data));
+}
+
 /* Only the catalog tells whether such a directory is a database's own, so the controllers decide what it means. */
 static void find_incomplete_database(const char *data, struct storage_finding *finding)
 {
-    struct names databases = {0};
+    struct names databases = {0}, created = {0};
     if (finding->kind != NULL || (!take_events() && clock_now_ms() < watch.whole_until_ms)) {
         return;
     }
@@ -257,15 +270,23 @@ static void find_incomplete_database(const char *data, struct storage_finding *f
     if (!watch_path(TEXT("%s/base", data)) || !directory_list(TEXT("%s/base", data), &databases)) {
         watch.whole_until_ms = 0;
     }
-    for (size_t i = 0; i < databases.n && finding->kind == NULL; i++) {
+    for (size_t i = 0; i < databases.n; i++) {
         const char *name = databases.list[i];
         visit(DEFAULT_TABLESPACE_OID, data);
-        if (is_number(name) && (!watch_path(TEXT("%s/base/%s/PG_VERSION", data, name)) ||
-                                !watch_path(TEXT("%s/base/%s/pg_filenode.map", data, name)))) {
+        const bool lacks_files =
+            is_number(name) && (!watch_path(TEXT("%s/base/%s/PG_VERSION", data, name)) ||
+                                !watch_path(TEXT("%s/base/%s/pg_filenode.map", data, name)));
+        if (lacks_files && is_being_created(data, name)) {
+            continue;
+        }
+        names_add(&created, name);
+        if (lacks_files && finding->kind == NULL) {
             finding->kind = REPORT_DATABASE;
             finding->oid = (uint32_t)strtoul(name, NULL, 10);
         }
     }
+    names_release(&watch.created);
+    watch.created = created;
     names_release(&databases);
 }
 

@@ -104,6 +104,26 @@ def test_standby_that_lacks_data_is_known(lab, servers):
 
 
 @pytest.mark.on_request
+def test_databases_that_are_being_created_lack_no_files(lab, servers):
+    pg1, pg2, _ = servers
+    group = manage(lab, servers)
+    strategy = "STRATEGY file_copy" if int(postgres.version()) >= 15 else ""
+    reports = "SELECT application_name FROM pg_stat_activity WHERE application_name LIKE 'pgregent-agent/database/%%'"
+    pg1.sql("CREATE DATABASE kept")
+    for number in range(80):
+        pg1.sql(f"CREATE DATABASE tenant{number} {strategy}")
+        assert not any(server.sql(reports) for server in servers)
+    assert not any(findings(member, server) for member in group for server in servers)
+
+    kept = pg1.value("SELECT oid FROM pg_database WHERE datname = 'kept'")
+    with hidden(pg2.data / f"base/{kept}/PG_VERSION"):
+        wait_finding(group, pg2, 'the files of database "kept" are missing')
+        assert pg2.sql(reports)
+    assert group.ask("history", "main") == []
+    group.stop()
+
+
+@pytest.mark.on_request
 def test_primary_that_cannot_admit_clients_is_replaced_once_a_standby_can(lab, servers):
     pg1, pg2, pg3 = servers
     group = manage(lab, servers)
