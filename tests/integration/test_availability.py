@@ -306,6 +306,21 @@ def test_the_locks_of_a_dead_client_are_released(site):
 
 
 @pytest.mark.on_request
+def test_a_new_database_postgres_gets_the_privileges_again(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    client = site.client()
+    db1.sql("DROP DATABASE postgres WITH (FORCE)", dbname="template1")
+    assert "create it again" in db1.run("pgregent check", expect=3)
+    db1.sql("CREATE DATABASE postgres", dbname="template1")
+    assert "their privileges" in db1.run("pgregent init --yes")
+    site.wait_healthy(can_fail_over=True)
+    site.make_primary(db2)
+    client.wait_write(db2.address)
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
 def test_a_replaced_pg_hba_conf_is_no_outage_and_gets_its_lines_back(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines

@@ -187,7 +187,9 @@ static void add_failure(struct action *action)
     } else if (is_login) {
         explain_password(action, finding);
     } else if (is_missing_database) {
-        finding_set_fix(finding, "Correct login.dbname in the specification.");
+        finding_set_fix(
+            finding,
+            "If the database was dropped, create it again. On hosts from init, then repeat \"pgregent init\" or \"pgregent join\" on the primary's host. Otherwise correct login.dbname in the specification.");
     } else if (is_denied) {
         finding_add_script(finding, action, "ALTER ROLE @ REPLICATION; GRANT CONNECT ON DATABASE ... TO @;");
     } else {
