@@ -112,6 +112,19 @@ static int64_t find_stop_ms(const struct core *core, const struct opinion *obsta
     return ago_ms != 0 ? core->wall_ms + (int64_t)(core->now_ms - core->last_tick_ms) - (int64_t)ago_ms : 0;
 }
 
+/* An old primary that is back commits again for as long as the failover cannot detach its standbys. */
+static bool may_old_primary_commit(const struct core *core)
+{
+    const struct recovery *recovery = &core->record.recovery;
+    struct node_status old;
+    if (recovery->kind != RECOVERY_FAILOVER || recovery->step != STEP_BEGUN ||
+        recovery->old_primary >= NODES_MAX) {
+        return false;
+    }
+    core_node_status(core, recovery->old_primary, &old);
+    return old.verdict == VERDICT_UP;
+}
+
 void writes_judge(const struct core *core, struct writes *ret)
 {
     const struct record *record = &core->record;
@@ -132,7 +145,8 @@ void writes_judge(const struct core *core, struct writes *ret)
         ret->has_setting = true;
     }
     if (record_is_unsettled(record)) {
-        conclude(ret, WRITES_BLOCKED, "the %s %s %s has not finished", recovery_title(&record->recovery),
+        conclude(ret, may_old_primary_commit(core) ? WRITES_UNKNOWN : WRITES_BLOCKED,
+                 "the %s %s %s has not finished", recovery_title(&record->recovery),
                  record->recovery.restarts ? "of" : "from", record->recovery.old_primary_name);
     } else if (obstacle != NULL && node_is_stalled(core, primary)) {
         judge_obstacle(core, name, obstacle, ret);

@@ -460,6 +460,23 @@ static void test_blocked_by_stopped_standby(void **state)
     expect_cause(world, "blocked-by-stopped-standby", (struct problems){0}, REASON_FAILOVER_BLOCKED, "pg1");
 }
 
+static void test_old_primary_returns_before_the_freeze(void **state)
+{
+    struct world *world = *state;
+    world->core.record.recovery = (struct recovery){.kind = RECOVERY_FAILOVER,
+                                                    .step = STEP_BEGUN,
+                                                    .old_primary = PG1,
+                                                    .old_primary_name = "pg1",
+                                                    .candidate = NO_NODE,
+                                                    .wanted = NO_NODE};
+    pgregent(world, EXIT_DONE, "status");
+    assert_non_null(strstr(run.out.text, "may not be accepting writes: the failover from pg1"));
+
+    world_see(world, PG1, VERDICT_DOWN, LSN);
+    pgregent(world, EXIT_DONE, "status");
+    assert_non_null(strstr(run.out.text, "NOT accepting writes: the failover from pg1"));
+}
+
 /* --- Sites */
 
 static void test_sites_commit_anywhere(void **state)
@@ -590,9 +607,12 @@ int main(void)
         TEST(test_planned_work),   TEST(test_restarting),       TEST(test_restart_failed),
         TEST(test_clone_progress), TEST(test_pooler_misrouted), TEST(test_poolers_refuse),
     };
-    const struct CMUnitTest causes[] = {
-        INSTALLED(test_lost_host), INSTALLED(test_lost_pooler), INSTALLED(test_pooler_that_missed_a_switch),
-        INSTALLED(test_impaired_standby), INSTALLED(test_blocked_by_stopped_standby)};
+    const struct CMUnitTest causes[] = {INSTALLED(test_lost_host),
+                                        INSTALLED(test_lost_pooler),
+                                        INSTALLED(test_old_primary_returns_before_the_freeze),
+                                        INSTALLED(test_pooler_that_missed_a_switch),
+                                        INSTALLED(test_impaired_standby),
+                                        INSTALLED(test_blocked_by_stopped_standby)};
     const struct CMUnitTest sites[] = {
         TEST(test_sites_commit_anywhere), TEST(test_sites_commit_elsewhere),
         INSTALLED(test_lost_site),        INSTALLED(test_lost_site_with_quorum),
