@@ -71,6 +71,9 @@ void take_backup(struct job *job)
     if (json_is_true(json_object_get(job->arguments, "hurries"))) {
         names_add(&arguments, "--start-fast");
     }
+    if (json_is_true(json_object_get(job->arguments, "keeps_all"))) {
+        names_add(&arguments, "--no-expire-auto");
+    }
     if (primary != NULL) {
         /* pgBackRest refuses a standby whose last restartpoint is from before a promotion. */
         PQclear(local_try(job, "CHECKPOINT", &(struct error){0}));

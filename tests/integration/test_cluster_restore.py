@@ -149,3 +149,18 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     # Nothing that the restore has set overrides the cluster's settings.
     site.cli("backup off --yes")
     assert {machine.value("SHOW archive_mode") for machine in site.machines} == {"off"}
+
+
+@pytest.mark.on_request
+def test_the_backup_after_a_restore_deletes_none_that_another_target_needs(lab):
+    site = BackedUp(lab)
+    site.asked.run("echo repo1-retention-full=1 >/root/one.conf")
+    site.cli("backup setup --repo /srv/backups --repo-config /root/one.conf --yes")
+    site.cli("backup now --full")
+    assert len(site.backups()) == 1
+    earlier, target, began = site.pass_moment(), site.pass_moment(), now()
+    site.restore(target)
+    site.wait_backup_after(began)
+    assert len(site.backups()) == 2
+    copy = site.json(f"restore --to {earlier} --beside")
+    assert read_ledger(site[copy["node"]], copy["port"]) == earlier.ids

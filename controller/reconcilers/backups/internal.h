@@ -11,7 +11,7 @@
  *     attempts     of that kind that were interrupted in a row; remark: why a standby could not take the backup
  *     last         {KIND: {id, time_ms, node, epoch, problem, remark}}
  *     proven       {time_ms, target_ms, backup, node}
- *     restored     the id of the last restore that it has asked a backup for
+ *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
  *
  * RESTORE_MEMO:
  *

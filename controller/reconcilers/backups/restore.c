@@ -274,6 +274,7 @@ static void step_promoting(struct round *round)
     if (json_count_at(policy, "restored") != json_count_at(round->memo, "id")) {
         json_t *next = schedule_adopt(policy, round->memo, core);
         json_put_number(next, "restored", json_count_at(round->memo, "id"));
+        json_put_number(next, "restored_ms", (uint64_t)core->wall_ms);
         (void)json_object_del(next, "task");
         schedule_want(next, "backup");
         schedule_want(next, "full");

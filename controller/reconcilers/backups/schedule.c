@@ -13,6 +13,7 @@ enum {
     CATCH_UP_MS = 30000, /* In which a new primary archives what the old one has left. */
     IDLE_MS = 1000,
     DEFAULT_AT_MS = 2 * HOUR_MS,
+    KEEP_ALL_MS = 7 * DAY_MS, /* After a restore, whose target may prove to be the wrong one. */
 };
 
 void schedule_want(json_t *memo, const char *kind)
@@ -167,6 +168,9 @@ static void start(struct backups *backups, const struct core *core, const json_t
         return;
     }
     json_t *arguments = copy_members(task, ARGUMENTS("id", "kind", "full", "hurries", "to"));
+    (void)json_object_set_new(
+        arguments, "keeps_all",
+        json_boolean(core->wall_ms - (int64_t)json_count_at(memo, "restored_ms") < KEEP_ALL_MS));
     if (primary != NO_NODE && offer == NULL) {
         (void)json_object_update_new(arguments, json_pack("{s:s, s:s, s:s}", "kind", "server", "host",
                                                           core->record.nodes[primary].spec.host, "client",
