@@ -19,6 +19,8 @@ int offer_repository(const struct cli *cli, char *target, size_t size);
 void offer_withdraw(void);
 /* Do the options differ from the repository that this host uses? */
 bool offer_is_new(void);
+/* Whether it has another location or stanza than the cluster's present repository. */
+bool offer_is_elsewhere(void);
 
 /* --- setup.c */
 

@@ -13,6 +13,7 @@
 
 enum { SALT_BYTES = 16, KEEP_DAYS_MOST = 36500 };
 
+static bool is_elsewhere;   /* The offered repository is not the cluster's present one. */
 static const char *offered; /* The file that this command has added. */
 
 struct agent {
@@ -58,6 +59,12 @@ static json_t *read_present(const struct agent *agent)
                : NULL;
 }
 
+static void keep_days(json_t *options, long days)
+{
+    put_text(options, "repo1-retention-full-type", "time");
+    put_text(options, "repo1-retention-full", text_printf("%ld", days));
+}
+
 static int read_options(const struct cli *cli, const char *stanza, json_t *options, struct error *err)
 {
     const char *path = cli->options[OPTION_REPO_CONFIG], *keep = cli->options[OPTION_KEEP];
@@ -73,8 +80,7 @@ static int read_options(const struct cli *cli, const char *stanza, json_t *optio
         return error_set(err, ERR_INVALID, "--keep: expected a number of days, such as 14");
     }
     if (keep != NULL) {
-        put_text(options, "repo1-retention-full-type", "time");
-        put_text(options, "repo1-retention-full", text_printf("%ld", days));
+        keep_days(options, days);
     }
     return ERR_OK;
 }
@@ -106,10 +112,17 @@ static json_t *define(const struct cli *cli, const json_t *present, struct error
         }
     }
     json_t *definition = keep_json(repository_define(cli->options[OPTION_REPO], stanza, options, err));
-    if (definition != NULL) {
-        put_text(definition, "salt", text_of(present, "salt"));
+    if (definition == NULL) {
+        return NULL;
     }
-    if (definition != NULL && !json_equal(definition, present)) {
+    is_elsewhere = !json_text_is(present, "location", text_of(definition, "location")) ||
+                   !json_text_is(present, "stanza", stanza);
+    /* A repository does not record its retention, and a restore must not shorten it. */
+    if (cli->options[OPTION_TO] != NULL && is_elsewhere && !has_retention) {
+        keep_days(options, KEEP_DAYS_MOST);
+    }
+    put_text(definition, "salt", text_of(present, "salt"));
+    if (!json_equal(definition, present)) {
         put_text(definition, "salt", random_hex(SALT_BYTES));
     }
     return definition;
@@ -149,6 +162,11 @@ int offer_repository(const struct cli *cli, char *target, size_t size)
 bool offer_is_new(void)
 {
     return offered != NULL;
+}
+
+bool offer_is_elsewhere(void)
+{
+    return is_elsewhere;
 }
 
 void offer_withdraw(void)

@@ -140,6 +140,12 @@ static int begin(struct cli *cli, int64_t *ret_id)
     exit_code = exit_code == EXIT_DONE ? ask(cli, &plan, "", "%s", target) : exit_code;
     if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
         show_plan(plan);
+        if (offer_is_elsewhere() && cli->options[OPTION_BESIDE] == NULL) {
+            say("The restored cluster archives to this repository, in place of any archive_command that it has now.\n");
+            say_hint(stdout,
+                     "Afterwards, choose how long backups stay with \"pgregent backup setup --keep DAYS\".");
+            (void)fflush(stdout);
+        }
     }
     if (exit_code == EXIT_DONE && is_set(plan, "dry_run") && !print_answer(cli, plan)) {
         say("nothing was changed (--dry-run)\n");

@@ -123,9 +123,10 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     output = site.asked.run(adapt(command, {" --force": ""}), expect=REFUSED)
     assert "another cluster" in output and "--force" in output
     assert site.status()["restore"] is None
-    site.asked.run(command)
+    assert "in place of any archive_command" in site.asked.run(command)
     site.cli("restore --confirm")
     site.check_restored(last)
+    assert site.status()["backups"]["retention"] == "36500 days"
     site.check_routes()
     site.wait_backup_after(began)
     for machine in site.machines:
