@@ -37,6 +37,14 @@ def test_balancer_follows_the_primary(lab):
     reader.wait_write(other_than=db1.address)
     check_output(*outputs("load-balancer.md", "3. See that it works"), wait_answer(db1))
 
+    pooled = Client(site.application, adapt(dsn, {"port=5000": "port=6432"}))
+    for machine in site.machines:
+        machine.run("systemctl stop pgbouncer")
+        pooled.wait_write(db1.address, timeout=10)
+        machine.run("systemctl start pgbouncer")
+        site.wait_healthy(can_fail_over=True)
+    pooled_ledger = pooled.stop()
+
     began = time.monotonic()
     switch_over(site, db2)
     writer.wait_write(db2.address)
@@ -48,7 +56,7 @@ def test_balancer_follows_the_primary(lab):
     with site.without_power(db2):
         writer.wait_write(other_than=db2.address)
         print(f"writes stopped for {writer.longest_gap(began):.1f} s in the failover")
-        ledger = writer.stop()
+        ledger = writer.stop() + pooled_ledger
     site.wait_caught_up()
     assert not [each for each in ledger if "read-only transaction" in (each.error or "")]
     verdict = check(ledger, *site.machines)
