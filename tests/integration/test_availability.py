@@ -292,6 +292,16 @@ def test_a_server_that_listens_elsewhere_is_not_to_be_started(site, setting, hin
 
 
 @pytest.mark.on_request
+def test_check_says_why_the_poolers_refuse_the_owner_of_a_database(site):
+    primary = site.wait_healthy()
+    primary.sql("CREATE ROLE shop LOGIN SUPERUSER; CREATE DATABASE shop OWNER shop")
+    assert "role shop has SUPERUSER" in primary.run("pgregent check")
+    primary.sql("ALTER ROLE shop NOSUPERUSER")
+    assert "has SUPERUSER" not in primary.run("pgregent check")
+    primary.sql("DROP DATABASE shop; DROP ROLE shop")
+
+
+@pytest.mark.on_request
 def test_the_locks_of_a_dead_client_are_released(site):
     primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
     with host.network():

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/passwords.h"
+#include "cluster/privileged_roles.h"
 #include "cluster/reasons.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/conninfo.h"
@@ -54,6 +56,11 @@ static const char left_locks_sql[] =
     " WHERE holder.state = 'idle' AND holder.state_change < now() - interval '5 s'"
     " AND holder.application_name NOT LIKE 'pgregent%' AND holder.client_addr IN (SELECT inet_server_addr() UNION"
     " SELECT client_addr FROM activity WHERE backend_type = 'walsender') LIMIT 5";
+
+/* The owner of a database is probably an application's role, unless initdb has made it. */
+static const char barred_owners_sql[] =
+    "SELECT rolname FROM pg_roles WHERE rolcanlogin AND oid <> 10 AND oid IN (SELECT datdba FROM pg_database)"
+    " AND oid IN (" PRIVILEGED_ROLES_IN("pg_roles") ") ORDER BY 1 LIMIT 5";
 
 static const char senders_sql[] =
     "SELECT application_name, host(client_addr) FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')";
@@ -258,6 +265,21 @@ static void take_left_locks(struct action *action)
     }
 }
 
+static void take_barred_owners(struct action *action)
+{
+    const struct settings *settings = &action->record.settings;
+    const bool has_own_poolers =
+        settings->n_frontends > 0 && strcmp(settings->replication_user, INIT_REPLICATION_ROLE) == 0;
+    for (int row = 0; has_own_poolers && row < PQntuples(action->answer); row++) {
+        finding_set_fix(
+            finding_add(
+                action, FINDING(FINDING_WARNING, 0, .code = "role_not_pooled"), action->command.node,
+                "role %s has SUPERUSER, REPLICATION or similar rights, so a PgBouncer from init refuses it as if its password were wrong",
+                action_text(action, row, 0)),
+            "Connect it directly to PostgreSQL, or revoke those rights, including any that it has as a member of another role.");
+    }
+}
+
 /* A standby streams as NAME before the adoption and as NAME_e<epoch> after it. */
 static void take_senders(struct action *action)
 {
@@ -278,7 +300,7 @@ static void take_senders(struct action *action)
 
 static void run_primary_questions(struct action *action, int step)
 {
-    enum { START, OVERRIDES, LOCKS, SENDERS };
+    enum { START, OVERRIDES, LOCKS, OWNERS, SENDERS };
     switch (step) {
     case START: action_ask(action, action->look, OVERRIDES, "%s", overrides_sql); return;
     case OVERRIDES:
@@ -287,6 +309,10 @@ static void run_primary_questions(struct action *action, int step)
         return;
     case LOCKS:
         take_left_locks(action);
+        action_ask(action, action->look, OWNERS, "%s", barred_owners_sql);
+        return;
+    case OWNERS:
+        take_barred_owners(action);
         action_ask(action, action->look, SENDERS, "%s", senders_sql);
         return;
     case SENDERS:
