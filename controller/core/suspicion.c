@@ -21,6 +21,16 @@ static nodeset find_off_record(const struct core *core, nodeset standbys)
     return off & standbys;
 }
 
+/* One that an operator has promoted answers, but cannot be frozen. */
+static const char *describe_missing(const struct core *core, nodeset missing)
+{
+    nodeset in_repair = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        in_repair |= core->record.nodes[i].duty != DUTY_NONE ? NODE_BIT(i) : 0;
+    }
+    return (missing & ~in_repair) == 0 ? "in need of repair" : "unreachable";
+}
+
 bool move_is_barred(const struct core *core, nodeset reachable, struct kept_problem *ret_why)
 {
     const struct record *record = &core->record;
@@ -46,10 +56,10 @@ bool move_is_barred(const struct core *core, nodeset reachable, struct kept_prob
             bool is_one = nodeset_count(missing) == 1;
             return because(
                 ret_why, .code = REASON_COMMITS_UNREACHABLE, .subject = reason_subject(core, missing),
-                .message = PHRASE("synchronous standby%s %s %s unreachable and may have acknowledged commits "
+                .message = PHRASE("synchronous standby%s %s %s %s and may have acknowledged commits "
                                   "that no other standby has",
                                   is_one ? "" : "s", view_names(core, missing, names, sizeof names),
-                                  is_one ? "is" : "are"),
+                                  is_one ? "is" : "are", describe_missing(core, missing)),
                 .hint =
                     hint_before_loss(core, record->primary, missing, "Restore a standby", hint, sizeof hint));
         }

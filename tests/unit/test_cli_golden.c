@@ -152,6 +152,11 @@ static void test_failover_blocked(void **state)
     world_see(world, PG3, VERDICT_DOWN, LSN);
     world_stream(world, 0);
     expect_golden(world, "failover-blocked", EXIT_DONE);
+
+    world->core.record.nodes[PG3].duty = DUTY_REJOIN;
+    tick(&world->core);
+    pgregent(world, EXIT_DONE, "status");
+    assert_non_null(strstr(run.out.text, "synchronous standby pg3 is in need of repair"));
 }
 
 static void test_one_controller_down(void **state)

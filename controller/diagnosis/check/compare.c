@@ -78,18 +78,21 @@ static void compare_limit_as_primary(struct action *action, uint32_t node, const
                           ? snapshot_configured_number(snapshot_of(action, other), name)
                           : snapshot_running_number(snapshot_of(action, other), name);
         if (action->inspection->nodes[other].is_read && other != node && others < own) {
-            finding_set_fix(finding_add(action,
-                                        FINDING(FINDING_WARNING,
-                                                do_standbys_survive ? EFFECT_NO_SWITCHOVER_TO
-                                                                    : effects_of_losing(action, other),
-                                                .code = "limit_too_high"),
-                                        node,
-                                        "%s is %ld here but %ld on %s, which could not replay this node's WAL"
-                                        " after a promotion",
-                                        name, own, others, name_of(action, other)),
-                            "Set %s to %ld on %s%s, or lower it on %s and restart that node.", name, own,
-                            name_of(action, other), other == action->record.primary ? "" : " and restart it",
-                            name_of(action, node));
+            finding_set_fix(
+                finding_add(
+                    action,
+                    FINDING(FINDING_WARNING,
+                            do_standbys_survive ? EFFECT_NO_SWITCHOVER_TO : effects_of_losing(action, other),
+                            .code = "limit_too_high"),
+                    node,
+                    "%s is %ld here but %s%ld on %s, which could not replay this node's WAL"
+                    " after a promotion",
+                    name, own,
+                    others == snapshot_running_number(snapshot_of(action, other), name) ? "" : "will be ",
+                    others, name_of(action, other)),
+                "Set %s to %ld on %s%s, or lower it on %s and restart that node.", name, own,
+                name_of(action, other), other == action->record.primary ? "" : " and restart it",
+                name_of(action, node));
         }
     }
 }

@@ -197,6 +197,8 @@ static void add_failure(struct action *action)
         finding_set_fix(
             finding,
             "If the database was dropped, create it again. On hosts from init, then repeat \"pgregent init\" or \"pgregent join\" on the primary's host. Otherwise correct login.dbname in the specification.");
+    } else if (is_denied && strstr(err->message, "Permission denied") != NULL) {
+        finding_set_fix(finding, "Correct the owner and the mode of the data directory and its files.");
     } else if (is_denied) {
         finding_add_script(finding, action, "ALTER ROLE @ REPLICATION; GRANT CONNECT ON DATABASE ... TO @;");
     } else {

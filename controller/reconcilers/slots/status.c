@@ -192,6 +192,19 @@ static json_t *report_original(const struct slots_world *world, const struct slo
                        slot_retained(world->views[primary], slot), ready_on);
 }
 
+/* From PostgreSQL 16 on, a consumer can go on with the slot of a former primary. NO_NODE: it does not. */
+static uint32_t find_consumer(const struct slots_world *world, const char *name)
+{
+    for (uint32_t node = 0; node < NODES_MAX; node++) {
+        const struct slot *slot =
+            world->views[node] != NULL ? slot_view_find(world->views[node], name) : NULL;
+        if (node != world->record->primary && slot != NULL && slot->kind == SLOT_LOGICAL && slot->is_active) {
+            return node;
+        }
+    }
+    return NO_NODE;
+}
+
 static void report_lost(const struct slots_world *world, json_t *slots, struct reconciler_report *report)
 {
     const struct slot_view *primary = world->views[world->record->primary];
@@ -219,12 +232,20 @@ static void report_lost(const struct slots_world *world, json_t *slots, struct r
         (void)snprintf(message, sizeof message,
                        "replication slot \"%s\" was left behind when %s became the primary", it->name,
                        name_of(world, world->record->primary));
+        const uint32_t consumer = find_consumer(world, it->name);
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "slot_lost", .subject = it->name, .message = message,
-                    .detail = "Its consumer has missed changes.",
+                    .detail =
+                        consumer == NO_NODE
+                            ? "Its consumer has missed changes."
+                            : PHRASE(
+                                  "Its consumer reads from standby %s. It has missed changes only if the slot was created again there.",
+                                  name_of(world, consumer)),
                     .hint =
-                        "Create the slot again and resynchronize its consumer, or add it to slots.ignore."));
+                        consumer != NO_NODE
+                            ? "If the consumer is meant to stay there, add the slot to slots.ignore."
+                            : "Create the slot again and resynchronize its consumer, or add it to slots.ignore."));
         if (primary == NULL || slot_view_find(primary, it->name) == NULL) {
             (void)json_array_append_new(slots,
                                         encode_slot(it->name, it->kind, "lost", false, 0, json_array()));

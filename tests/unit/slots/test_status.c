@@ -81,6 +81,14 @@ static void test_a_plain_logical_slot_is_reported_and_bars_nothing(void **state)
     assert_string_equal(problems(site),
                         "replication slot \"changes\" was left behind when pg2 became the primary;"
                         "replication slot \"changes\" on pg1 is not in use and retains 0 MB of WAL;");
+
+    struct reconciler_report report;
+    site_slot(site, PG1, "changes")->is_active = true;
+    report_init(&report);
+    slots_report(&site->world, &report);
+    assert_non_null(strstr(json_string_value(json_object_get(json_array_get(report.problems, 0), "detail")),
+                           "reads from standby pg1"));
+    report_release(&report);
 }
 
 static void test_copies_that_are_no_longer_synchronized_are_reported(void **state)
