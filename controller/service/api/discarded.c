@@ -77,10 +77,11 @@ static json_t *summarize(const json_t *report, bool may_be_acknowledged, bool is
         (void)snprintf(also, sizeof also, " and %" PRIu64 " prepared transaction%s", prepared,
                        prepared == 1 ? "" : "s");
     }
-    return json_sprintf("%s %s %s%s beyond the fork. %s", node, is_held ? "is held with" : "had", count, also,
-                        may_be_acknowledged
-                            ? "Any of them may have been acknowledged."
-                            : "They were never acknowledged to sessions with synchronous_commit = on.");
+    return json_sprintf(
+        "%s %s %s%s beyond the fork. %s", node, is_held ? "is held with" : "had", count, also,
+        may_be_acknowledged
+            ? "Any of them may have been acknowledged."
+            : "They were never acknowledged to sessions with synchronous_commit = on, unless a client cancelled its wait, as a driver's query timeout does.");
 }
 
 static json_t *show_report(const struct record *record, const json_t *report, bool is_newest)
