@@ -284,11 +284,6 @@ static int decide_for_witness(const struct cli *cli, struct leave *leave, const 
                     .hint =
                         "Start them. If the witness was removed, or they are gone for good, pass --force."));
     }
-    if (survey->is_controller && json_array_size(json_object_get(survey->group, "controllers")) == 3) {
-        plan_warn(setup, PROBLEM(.code = "even_controllers",
-                                 .message = "The 2 controllers that stay have no quorum if either fails.",
-                                 .hint = "To replace this witness, let the new one join first."));
-    }
     return survey->standing >= STANDING_UNMANAGED ? check_group(leave, survey, err) : ERR_OK;
 }
 
@@ -327,6 +322,16 @@ static void plan_removal(struct leave *leave, const struct survey *survey)
                      ? text_printf("\nForget cluster %s, whose last node it is.", cluster)
                      : text_printf("\nRemove the node %s, and wait until no commit needs it.", name),
                  survey->is_controller ? text_printf("\nRemove the controller %s.", name) : "");
+    }
+    if (survey->is_controller && json_array_size(json_object_get(survey->group, "controllers")) == 3) {
+        plan_warn(
+            setup,
+            PROBLEM(.code = "even_controllers",
+                    .message = "The 2 controllers that stay have no quorum if either fails.",
+                    .hint =
+                        setup->host.is_witness
+                            ? "To replace this witness, let the new one join first."
+                            : "To replace this host, let the new one join first, with --with-controller."));
     }
     if (survey->standing == STANDING_UNKNOWN && leave->outcome != OUTCOME_ALONE) {
         plan_warn(

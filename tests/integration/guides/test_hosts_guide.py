@@ -66,3 +66,19 @@ def test_a_host_is_added_and_removed_and_a_dead_one_is_replaced(lab):
     assert client.failures(resumed) == []
     verdict = site.verdict()
     assert verdict.sound, verdict
+
+
+def test_a_host_that_is_up_is_replaced_with_its_controller(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    client = site.client()
+    assert "--with-controller" in db3.run("pgregent leave --dry-run")
+
+    db4 = Machine(lab, "db4", "10.0.0.14", site.version)
+    db4.install()
+    db4.run("pgregent join --with-controller --yes", typed=TOKEN.search(db1.run("pgregent invite"))[1])
+    assert "no quorum" not in db3.run("pgregent leave --yes")
+    site.machines = [db1, db2, db4]
+    site.wait_healthy(can_fail_over=True)
+    assert controllers(db1) == ["db1", "db2", "db4"]
+    assert client.failures() == [] and site.verdict().sound
