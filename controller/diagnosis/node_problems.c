@@ -216,6 +216,26 @@ static bool is_waited_for(const struct core *core, const char *name)
     return core_is_waiting(core) && subject != NULL && strcmp(subject, name) == 0;
 }
 
+/* A restore also starts a second primary during a pause, but fenced. */
+static bool is_promoted_in_pause(const struct record *record, uint32_t slot, const struct observation *seen)
+{
+    return record->paused && !record_is_recovering(record) && slot != record->primary && !seen->in_recovery &&
+           strcmp(seen->sync_names, RULE_FENCED) != 0;
+}
+
+static void report_promoted_in_pause(struct report *report, uint32_t slot)
+{
+    const char *name = report_node_name(report, slot),
+               *primary = report_node_name(report, report->record->primary);
+    add(report, REPORT_ERROR, slot,
+        PROBLEM(.code = "second_primary",
+                .message = PHRASE("%s runs as a primary, but the primary is %s", name, primary),
+                .detail = PHRASE("When the pause ends, pgregent fences and rewinds %s.", name),
+                .hint = PHRASE(
+                    "To keep %s, have it running before you resume. To keep %s instead, do not resume, and see docs/maintenance.md.",
+                    primary, name)));
+}
+
 static void report_replication(struct report *report, uint32_t slot, const struct observation *seen,
                                const struct node_status *status)
 {
@@ -224,7 +244,9 @@ static void report_replication(struct report *report, uint32_t slot, const struc
     /* Only the primary's answer shows who streams, and a failover detaches the standbys on purpose. */
     bool should_stream = slot != record_acting_primary(report->record) &&
                          report->input->writes->has_setting && !record_is_recovering(report->record);
-    if (seen != NULL && should_stream && !status->streaming) {
+    if (seen != NULL && is_promoted_in_pause(report->record, slot, seen)) {
+        report_promoted_in_pause(report, slot);
+    } else if (seen != NULL && should_stream && !status->streaming) {
         report_not_streaming(report, slot, seen);
     } else if (follow->failures > 0 && should_stream && is_waited_for(report->core, name)) {
         add_because(

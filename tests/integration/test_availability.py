@@ -302,6 +302,21 @@ def test_check_says_why_the_poolers_refuse_the_owner_of_a_database(site):
 
 
 @pytest.mark.on_request
+def test_a_promotion_during_a_pause_is_named_and_can_be_undone(site):
+    primary, client = site.wait_healthy(can_fail_over=True), site.client()
+    promoted = site.others(primary)[0]
+    primary.run("pgregent pause --reason work")
+    promoted.sql("SELECT pg_promote()")
+    client.wait_write()
+    client.stop()
+    with site.stopped(primary):
+        wait_problem(promoted, "primary_down")
+        assert f"To keep {primary.name}, have it running" in promoted.run("pgregent status")
+    primary.run("pgregent resume")
+    assert site.wait_healthy(can_fail_over=True) is primary
+
+
+@pytest.mark.on_request
 def test_the_locks_of_a_dead_client_are_released(site):
     primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
     with host.network():
