@@ -485,7 +485,9 @@ int systemctl(const char *const *arguments, struct error *err)
 
 int unit_if_active(const char *verb, const char *unit, struct error *err)
 {
-    return SYSTEMCTL(NULL, "is-active", unit) == ERR_OK ? SYSTEMCTL(err, verb, unit) : ERR_OK;
+    const int rv = SYSTEMCTL(NULL, "is-active", unit) == ERR_OK ? SYSTEMCTL(err, verb, unit) : ERR_OK;
+    /* A transient unit may have ended by itself in between. */
+    return rv != ERR_OK && strcmp(unit_property(unit, "LoadState"), "not-found") == 0 ? ERR_OK : rv;
 }
 
 const char *unit_property(const char *unit, const char *name)

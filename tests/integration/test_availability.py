@@ -9,7 +9,7 @@ import pytest
 
 import pools
 from lab.hosts import Lab
-from lab.installation import POOLED_DSN, Installation, ask
+from lab.installation import POOLED_DSN, TOKEN, Installation, ask
 from lab.waits import wait_for
 
 pytestmark = pytest.mark.independent
@@ -314,6 +314,21 @@ def test_a_promotion_during_a_pause_is_named_and_can_be_undone(site):
         assert f"To keep {primary.name}, have it running" in promoted.run("pgregent status")
     primary.run("pgregent resume")
     assert site.wait_healthy(can_fail_over=True) is primary
+
+
+@pytest.mark.on_request
+def test_a_token_is_replaced_although_its_service_ends_just_before_it_is_stopped(site):
+    db1 = site.machines[0]
+    db1.run("pgregent invite")
+    db1.run("cat >/root/late; chmod 755 /root/late; cp /usr/bin/systemctl /usr/lib/systemctl;"
+            " mount --bind /root/late /usr/bin/systemctl",
+            '#!/bin/sh\ncase "$*" in\n"is-active pgregent-invite") exit 0 ;;\n'
+            '"stop pgregent-invite") touch /root/ended; /usr/lib/systemctl "$@" ;;\n'
+            'esac\nexec /usr/lib/systemctl "$@"\n')
+    try:
+        assert TOKEN.search(db1.run("pgregent invite")) and db1.path("/root/ended").exists()
+    finally:
+        db1.run("umount --lazy /usr/bin/systemctl; pgregent invite --revoke")
 
 
 @pytest.mark.on_request
