@@ -312,14 +312,26 @@ size_t tls_stream_queued(const struct tls_stream *stream)
     return uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
 }
 
-uint32_t tls_stream_retransmissions(const struct tls_stream *stream)
+static struct tcp_info read_tcp_info(const struct tls_stream *stream)
 {
     struct tcp_info info = {0};
     uv_os_fd_t fd;
     if (uv_fileno((const uv_handle_t *)&stream->tcp, &fd) == 0) {
         (void)getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info});
     }
-    return info.tcpi_total_retrans;
+    return info;
+}
+
+uint32_t tls_stream_retransmissions(const struct tls_stream *stream)
+{
+    return read_tcp_info(stream).tcpi_total_retrans;
+}
+
+/* A segment that this host's own firewall drops counts as a probe. */
+uint32_t tls_stream_unacknowledged_ms(const struct tls_stream *stream)
+{
+    const struct tcp_info info = read_tcp_info(stream);
+    return info.tcpi_retrans + info.tcpi_retransmits + info.tcpi_probes > 0 ? info.tcpi_last_ack_recv : 0;
 }
 
 /* Reading */

@@ -45,7 +45,7 @@ static void lift(struct post *post)
 static bool take_order(struct post *post)
 {
     struct barrier_order *order = &post->order;
-    struct listeners listeners;
+    struct listeners listeners = {0};
     if (recv(post->fd, order, sizeof *order, MSG_TRUNC) != sizeof *order ||
         order->n_hosts > BARRIER_HOSTS_MAX || order->role[sizeof order->role - 1] != '\0' ||
         !process_is_postgres(order->postmaster)) {
@@ -53,7 +53,8 @@ static bool take_order(struct post *post)
     }
     int former = post->table;
     post->table = -1;
-    int error = sockets_find_listeners(order->postmaster, &listeners);
+    int error = sockets_add_listeners(order->postmaster, &listeners);
+    error = error != 0 || order->pooler == 0 ? error : sockets_add_listeners(order->pooler, &listeners);
     error = error != 0 ? error : table_create(order, &listeners, &post->table);
     table_remove(former);
     if (error != 0) {
@@ -69,7 +70,7 @@ static void sweep(struct post *post)
         lift(post);
         return;
     }
-    int error = sockets_reset_clients(post->order.postmaster, post->order.role);
+    int error = post->order.only_delays ? 0 : sockets_reset_clients(post->order.postmaster, post->order.role);
     if (error != 0 && !post->has_complained) {
         complain("reset the connections of clients", error);
         post->has_complained = true;
@@ -79,8 +80,8 @@ static void sweep(struct post *post)
 /* This also makes the kernel load its modules while the disk works. No server listens on port 0. */
 static void rehearse(void)
 {
-    struct listeners none;
-    int table = -1, error = sockets_find_listeners(getpid(), &none);
+    struct listeners none = {0};
+    int table = -1, error = sockets_add_listeners(getpid(), &none);
     error =
         error != 0 ? error : table_create(&(struct barrier_order){0}, &(struct listeners){.n = 1}, &table);
     table_remove(table);

@@ -29,6 +29,9 @@ struct barrier_address {
 /* One packet, which replaces the connection's earlier order. The answer is an int: 0 or an errno. */
 struct barrier_order {
     pid_t postmaster;
+    /* New connections get no answer, so that the client's kernel tries again, and open ones stay. */
+    uint8_t only_delays;
+    pid_t pooler;  /* Its new connections are treated like the server's. 0: none. */
     char role[64]; /* The controllers'. */
     /* The cluster's own hosts, which may still connect. */
     unsigned n_hosts;

@@ -39,7 +39,7 @@ static int visit_sockets(unsigned state, void (*visit)(struct nlmsghdr *item, vo
 /* --- Listeners */
 
 struct search {
-    pid_t postmaster;
+    pid_t owner;
     struct listeners *found;
 };
 
@@ -47,7 +47,7 @@ static void note_listener(struct nlmsghdr *item, void *data)
 {
     const struct search *search = data;
     const struct inet_diag_msg *entry = NLMSG_DATA(item);
-    if (search->found->n < LISTENERS_MAX && has_socket(search->postmaster, entry->idiag_inode)) {
+    if (search->found->n < LISTENERS_MAX && has_socket(search->owner, entry->idiag_inode)) {
         struct listener *listener = &search->found->list[search->found->n++];
         listener->port = entry->id.idiag_sport;
         listener->address.is_ipv6 = entry->idiag_family == AF_INET6;
@@ -55,10 +55,9 @@ static void note_listener(struct nlmsghdr *item, void *data)
     }
 }
 
-int sockets_find_listeners(pid_t postmaster, struct listeners *ret_listeners)
+int sockets_add_listeners(pid_t owner, struct listeners *listeners)
 {
-    ret_listeners->n = 0;
-    return visit_sockets(TCP_LISTEN, note_listener, &(struct search){postmaster, ret_listeners});
+    return visit_sockets(TCP_LISTEN, note_listener, &(struct search){owner, listeners});
 }
 
 /* --- Clients */

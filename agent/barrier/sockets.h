@@ -19,7 +19,7 @@ struct listeners {
 uint16_t sockets_parse_client(const char *title, const char *own_role);
 
 /* These return 0 or an errno. Connections from a loopback address stay too. */
-int sockets_find_listeners(pid_t postmaster, struct listeners *ret_listeners);
+int sockets_add_listeners(pid_t owner, struct listeners *listeners);
 int sockets_reset_clients(pid_t postmaster, const char *own_role);
 
 #endif

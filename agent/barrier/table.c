@@ -149,17 +149,17 @@ static void match_address(const struct barrier_address *address, bool is_source)
     }
 }
 
-/* The host's own firewall still applies. */
-static void let_pass(void)
+/* After NF_ACCEPT, the host's own firewall still applies. */
+static void give_verdict(uint32_t verdict)
 {
     begin_expression("immediate");
     put_number(NFTA_IMMEDIATE_DREG, NFT_REG_VERDICT);
     nest(NFTA_IMMEDIATE_DATA);
     nest(NFTA_DATA_VERDICT);
-    put_number(NFTA_VERDICT_CODE, NF_ACCEPT);
+    put_number(NFTA_VERDICT_CODE, verdict);
 }
 
-static void add_refusal(const struct listener *listener)
+static void add_refusal(const struct listener *listener, bool is_silent)
 {
     begin_rule();
     match_address(&listener->address, false);
@@ -174,8 +174,12 @@ static void add_refusal(const struct listener *listener)
     put_data(NFTA_BITWISE_MASK, &(uint8_t){TH_SYN | TH_ACK}, 1);
     put_data(NFTA_BITWISE_XOR, &(uint8_t){0}, 1);
     match(&(uint8_t){TH_SYN}, 1);
-    begin_expression("reject");
-    put_number(NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST);
+    if (is_silent) {
+        give_verdict(NF_DROP);
+    } else {
+        begin_expression("reject");
+        put_number(NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST);
+    }
 }
 
 /* --- The table */
@@ -201,14 +205,14 @@ static void compose(const struct barrier_order *order, const struct listeners *l
 
     begin_rule();
     match_meta(NFT_META_IIF, &(uint32_t){LOOPBACK_INDEX}, sizeof(uint32_t));
-    let_pass();
+    give_verdict(NF_ACCEPT);
     for (unsigned i = 0; i < order->n_hosts; i++) {
         begin_rule();
         match_address(&order->hosts[i], true);
-        let_pass();
+        give_verdict(NF_ACCEPT);
     }
     for (unsigned i = 0; i < listeners->n; i++) {
-        add_refusal(&listeners->list[i]);
+        add_refusal(&listeners->list[i], order->only_delays);
     }
     begin_message(NFNL_MSG_BATCH_END, 0);
 }

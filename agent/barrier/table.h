@@ -5,6 +5,8 @@
  *         ip saddr HOST accept
  *         ip daddr ADDRESS tcp dport PORT tcp flags & (syn | ack) == syn reject with tcp reset } }
  *
+ * An order that only delays has `drop` in place of `reject`.
+ *
  * The kernel removes it with the socket that owns it, and the reload of a firewall leaves it alone. The program nft could
  * not keep that socket open, and might have to be read from a disk that hangs. */
 #ifndef BARRIER_TABLE_H

@@ -12,6 +12,8 @@ enum {
     UNREACHABLE_MS = 2000,   /* By then the others have noticed if the primary is down for them too. */
     FIRST_CONTACT_MS = 4000, /* An agent that has just started has heard nobody yet. */
     AVOIDED_MS = 30000,      /* How long the leader's word on this host's network counts. */
+    DELAY_MS = 7000,         /* A primary that is cut off has closed by then. */
+    STEP_DOWN_MS = 3000,     /* A leader on this host has noticed the cut by then. */
 };
 
 /* The node that a route leads to. */
@@ -219,6 +221,20 @@ void guard_judge_server(struct guard *guard, const struct routing *routing, uint
         (void)text_format(guard->reason, sizeof guard->reason, "the primary is %s",
                           find_primary(routing, now_ms));
     }
+}
+
+bool guard_judge_delay(struct delay *delay, const struct routing *routing, bool is_out_of_reach,
+                       uint64_t now_ms)
+{
+    /* That the network is back proves nothing: a failover may have begun meanwhile. */
+    if (!routing->local.is_stalled) {
+        *delay = (struct delay){.could_commit = !routing->local.is_standby && routing->local.is_running};
+    } else if (delay->could_commit && is_out_of_reach && delay->since_ms == 0) {
+        delay->since_ms = now_ms;
+    }
+    const bool stays_primary =
+        routing->controller_ms > delay->since_ms + STEP_DOWN_MS && routing_is_primary(routing, now_ms);
+    return delay->since_ms != 0 && now_ms - delay->since_ms <= DELAY_MS && !stays_primary;
 }
 
 const char *guard_find_replaced(struct departure *departure, const struct routing *routing, const char *route,

@@ -47,6 +47,17 @@ void guard_judge(struct guard *guard, const struct routing *routing, const struc
 void guard_judge_server(struct guard *guard, const struct routing *routing, uint64_t awake_ms,
                         uint64_t now_ms);
 
+/* All zeroes at first. */
+struct delay {
+    bool could_commit; /* A new primary that has yet to get a standby was not cut off. */
+    uint64_t since_ms;
+};
+
+/* Must new connections wait for the verdict on a primary that may just have been cut off? A driver's query timeout
+ * cancels through a new connection, and PostgreSQL would then report a commit as done that no standby has. */
+bool guard_judge_delay(struct delay *delay, const struct routing *routing, bool is_out_of_reach,
+                       uint64_t now_ms);
+
 /* Follows the write pools' route, to tell which server they have left. All zeroes at first. */
 struct departure {
     char route[PEER_ADDRESS_SIZE], former[PEER_ADDRESS_SIZE];

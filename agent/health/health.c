@@ -172,6 +172,11 @@ void health_tell_peers(void)
     tell_peers(clock_now_ms());
 }
 
+void health_take_sample(void)
+{
+    sampler_ask(&health.sampler);
+}
+
 void health_follow_recovery(void)
 {
     const struct routing *routing = &health.routing;

@@ -24,6 +24,7 @@ void health_share(const char *key, json_t *value);
 /* Tells the other agents at once if it has changed. */
 void health_share_vip(struct vip_standing standing);
 void health_tell_peers(void);
+void health_take_sample(void);
 /* Takes an extra sample if the server may be about to become the primary, or to stop being it. */
 void health_follow_recovery(void);
 

@@ -39,7 +39,8 @@ struct sample {
     char replay_time[TIME_SIZE];
     uint64_t received_lsn, upstream_lsn;
     /* A primary: */
-    unsigned acks; /* That a commit waits for. */
+    bool is_stalled; /* Too few standbys have flushed the WAL that it had at the sample before. */
+    unsigned acks;   /* That a commit waits for. */
     unsigned n_heard,
         n_heard_sync; /* Streaming standbys that replied within EVIDENCE_MS; of these, the listed. */
     unsigned n_standbys;

@@ -11,7 +11,10 @@
 #include "base/clock.h"
 #include "base/position.h"
 
-enum { TIMEOUT_MS = 2500 }; /* A server that takes longer counts as down. */
+enum {
+    TIMEOUT_MS = 2500, /* A server that takes longer counts as down. */
+    FLUSH_MS = 150,    /* Standbys get at least this long. */
+};
 
 #define AS_UTC_TEXT " AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00:00'"
 
@@ -35,7 +38,7 @@ static const char question[] =
     "  (extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint AS reloaded) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     " LEFT JOIN (SELECT walsender.pid, activity.application_name, host(activity.client_addr), sync_priority,"
-    "   sync_state, reply_time,"
+    "   sync_state, flush_lsn, reply_time,"
     "   abs(extract(epoch FROM clock_timestamp() - reply_time) * 1000)::bigint"
     "  FROM pg_stat_get_wal_senders() AS walsender, pg_stat_get_activity(walsender.pid) AS activity"
     "  WHERE walsender.state = 'streaming' AND activity.datid IS NULL ORDER BY sync_priority = 0 LIMIT 32)"
@@ -63,6 +66,7 @@ enum column {
     SENDER_ADDRESS,
     SENDER_PRIORITY,
     SENDER_SYNC,
+    SENDER_FLUSH_LSN,
     SENDER_REPLY_TIME,
     SENDER_REPLY_AGE_MS,
     COLUMN_NR
@@ -122,6 +126,22 @@ static void read_standbys(struct sampler *sampler, const PGresult *result)
     sampler->previous_ms = sampler->asked_ms;
 }
 
+static bool is_stalled(struct sampler *sampler, const PGresult *result)
+{
+    unsigned n_flushed = 0;
+    if (sampler->asked_ms - sampler->noted_ms >= FLUSH_MS) {
+        sampler->due_lsn = sampler->noted_lsn;
+        sampler->noted_lsn = sampler->sample->lsn;
+        sampler->noted_ms = sampler->asked_ms;
+    }
+    for (int row = 0; row < PQntuples(result); row++) {
+        uint64_t lsn;
+        n_flushed += strcmp(PQgetvalue(result, row, SENDER_SYNC), "async") != 0 &&
+                     lsn_parse(PQgetvalue(result, row, SENDER_FLUSH_LSN), &lsn) && lsn >= sampler->due_lsn;
+    }
+    return !sampler->sample->is_standby && n_flushed < sampler->sample->acks;
+}
+
 bool sampler_read(struct sampler *sampler, const PGresult *result)
 {
     struct stamp stamp;
@@ -154,6 +174,7 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
     (void)text_format(sampler->sample->start_time, TIME_SIZE, "%s", PQgetvalue(result, 0, START_TIME));
     (void)text_format(sampler->sample->replay_time, TIME_SIZE, "%s", PQgetvalue(result, 0, REPLAY_TIME));
     read_standbys(sampler, result);
+    sampler->sample->is_stalled = is_stalled(sampler, result);
     return true;
 }
 

@@ -27,7 +27,8 @@ struct sampler {
     struct pg_session *session;
     struct pg_query query;
     bool is_prepared, has_complained;
-    uint64_t asked_ms, previous_ms; /* When this sample and the one before were asked for. */
+    uint64_t asked_ms, previous_ms;        /* When this sample and the one before were asked for. */
+    uint64_t noted_lsn, noted_ms, due_lsn; /* A recent position, and the one before, for is_stalled. */
     unsigned n_replies;
     struct reply replies[STANDBYS_MAX];
 };

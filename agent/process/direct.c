@@ -10,17 +10,21 @@
 #include "agent/barrier/barrier.h"
 #include "agent/health/guard.h"
 #include "agent/health/health.h"
+#include "agent/health/peers.h"
+#include "agent/local_pooler.h"
 #include "agent/postmaster.h"
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 
-enum { TICK_MS = 200 };
+enum { TICK_MS = 200, WRITING_MS = 10000 };
 
 static struct {
     const struct agent *agent;
     uv_timer_t timer;
     struct guard guard;
+    struct delay delay;
+    uint64_t lsn, written_ms; /* When the server was first seen at that position. */
     struct barrier_order order;
     unsigned n_admitted; /* Ever. In a full list the oldest host gives way. */
     int fd;              /* To the barrier, while it has an order; otherwise -1. */
@@ -86,6 +90,9 @@ json_t *direct_describe(void)
 
 static void complain(int error)
 {
+    if (direct.order.only_delays) {
+        return;
+    }
     if (!direct.has_complained) {
         log_warning(
             "barrier.failed",
@@ -131,7 +138,7 @@ static bool call_barrier(void)
     return direct.fd >= 0;
 }
 
-static void keep_closed(const struct routing *routing)
+static void keep_order(const struct routing *routing)
 {
     int error;
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
@@ -146,13 +153,43 @@ static void keep_closed(const struct routing *routing)
         hang_up();
     } else if (error != 0) {
         complain(error);
-    } else if (!direct.is_closed) {
+    } else if (!direct.is_closed && !direct.order.only_delays) {
         log_warning("barrier.closed",
                     "reason_code=server_closed "
                     "msg=\"turning the clients of PostgreSQL away, so that they try another host: %s\"",
                     direct.guard.reason);
         direct.is_closed = true;
     }
+}
+
+/* A cut shows only when something is sent. So a primary that is being written to reports at every tick. */
+static bool must_delay(const struct routing *routing, uint64_t now)
+{
+    const struct sample *local = &routing->local;
+    direct.written_ms = local->lsn != direct.lsn ? now : direct.written_ms;
+    direct.lsn = local->lsn;
+    const bool is_out_of_reach = peers_are_out_of_reach(routing->n_peers);
+    if (sample_is_promoted(local) && local->acks > 0 &&
+        (is_out_of_reach || now - direct.written_ms < WRITING_MS)) {
+        health_take_sample();
+        health_tell_peers();
+    }
+    return guard_judge_delay(&direct.delay, routing, is_out_of_reach, now);
+}
+
+static void set_delay(bool delays)
+{
+    if (delays == direct.order.only_delays) {
+        return;
+    }
+    if (delays) {
+        hang_up();
+        log_info("barrier.delaying",
+                 "msg=\"new connections have to wait, because this primary may be cut off\"");
+    }
+    direct.order.only_delays = delays;
+    direct.order.pooler = delays ? pooler_find_process(&direct.agent->config) : 0;
+    direct.is_sent = false;
 }
 
 static void on_tick(uv_timer_t *timer)
@@ -166,11 +203,13 @@ static void on_tick(uv_timer_t *timer)
     }
     uint64_t awake_ms = health_awake_ms();
     guard_judge_server(&direct.guard, routing, awake_ms, clock_now_ms());
-    if (direct.guard.state == GUARD_OPEN || direct.guard.state == GUARD_UNCONFIRMED) {
+    const bool is_open = direct.guard.state == GUARD_OPEN || direct.guard.state == GUARD_UNCONFIRMED;
+    set_delay(direct_is_guarded() && must_delay(routing, clock_now_ms()) && is_open);
+    if (is_open && !direct.order.only_delays) {
         direct.has_complained = false;
         hang_up();
     } else if (direct.fd >= 0 || call_barrier()) {
-        keep_closed(routing);
+        keep_order(routing);
     }
 }
 

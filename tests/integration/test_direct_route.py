@@ -1,7 +1,9 @@
 """A primary that cannot serve its direct clients turns them away, and only such a one. test_outages.py has the plain
 cut."""
+import concurrent.futures
 import contextlib
 import json
+import threading
 
 import psycopg2
 import psycopg2.extras
@@ -66,6 +68,38 @@ def test_a_primary_that_stays_admits_clients_again(lab):
     assert site.wait_healthy() is db1
     verdict = site.verdict()
     assert verdict.sound, verdict
+
+
+@pytest.mark.parametrize("is_one_way", [False, True])
+def test_a_query_timeout_reports_no_commit_of_a_cut_off_primary_as_done(lab, is_one_way):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    client = site.client(direct=True)
+    ask(site.application, site.dsn, "CREATE TABLE orders ()")
+    with site.application.network():
+        connections = [psycopg2.connect(dsn) for dsn in (site.dsn, site.pooled_dsn)]
+
+    def cancel(connection):
+        with site.application.network(), contextlib.suppress(psycopg2.OperationalError):
+            connection.cancel()
+
+    def run_with_timeout(connection, statement):
+        connection.autocommit = True
+        timer = threading.Timer(1, cancel, [connection])
+        timer.start()
+        with pytest.raises(psycopg2.DatabaseError) as failure:
+            connection.cursor().execute(statement)
+        timer.join()
+        return failure.value.pgcode
+
+    for connection in connections:
+        assert run_with_timeout(connection, "SELECT pg_sleep(30)") == "57014"
+    outgoing = f"ip saddr {db1.address} ip daddr != {site.application.address}"
+    cut = lab.wires.dropping(outgoing) if is_one_way else site.cut_off(db1)
+    with concurrent.futures.ThreadPoolExecutor() as pool, cut:
+        assert list(pool.map(run_with_timeout, connections, ["INSERT INTO orders DEFAULT VALUES"] * 2)) == [None, None]
+        client.wait_write(other_than=db1.address)
+    check_rejoined(site, db1)
 
 
 def test_clients_leave_a_cut_off_primary_with_a_full_disk_and_no_pgbouncer(lab):

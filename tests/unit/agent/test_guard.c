@@ -481,6 +481,38 @@ static void test_a_server_that_may_be_the_successor_stays_open(void **state)
     }
 }
 
+static void test_a_delay_lasts_until_commits_go_on(void **state)
+{
+    struct delay delay = {0};
+    (void)state;
+    assert_false(guard_judge_delay(&delay, &routing, true, now_ms));
+    routing.local.is_stalled = true;
+    assert_false(guard_judge_delay(&delay, &routing, false, now_ms));
+    assert_true(guard_judge_delay(&delay, &routing, true, now_ms));
+    assert_true(guard_judge_delay(&delay, &routing, false, now_ms + 200));
+    routing.local.is_stalled = false;
+    assert_false(guard_judge_delay(&delay, &routing, true, now_ms + 400));
+    routing.local.is_stalled = true;
+    assert_true(guard_judge_delay(&delay, &routing, true, now_ms + 600));
+}
+
+static void test_a_delay_ends_without_standbys(void **state)
+{
+    struct delay with_leader = {.could_commit = true}, alone = with_leader, promoted = {0};
+    (void)state;
+    routing.local.is_stalled = true;
+    assert_false(guard_judge_delay(&promoted, &routing, true, now_ms));
+    assert_true(guard_judge_delay(&alone, &routing, true, now_ms));
+    assert_true(guard_judge_delay(&alone, &routing, true, now_ms + 7000));
+    assert_false(guard_judge_delay(&alone, &routing, true, now_ms + 7200));
+
+    assert_true(guard_judge_delay(&with_leader, &routing, true, now_ms));
+    (void)after(3000);
+    assert_true(guard_judge_delay(&with_leader, &routing, true, now_ms));
+    (void)after(200);
+    assert_false(guard_judge_delay(&with_leader, &routing, true, now_ms));
+}
+
 static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
 {
     static const struct {
@@ -507,6 +539,8 @@ static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_delay_lasts_until_commits_go_on, as_primary),
+        cmocka_unit_test_setup(test_a_delay_ends_without_standbys, as_primary),
         cmocka_unit_test_setup(test_a_host_that_loses_packets_needs_no_leader_to_close, as_primary),
         cmocka_unit_test_setup(test_a_primary_that_loses_packets_stays_open_while_it_commits, as_primary),
         cmocka_unit_test_setup(test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start,
