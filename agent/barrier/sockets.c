@@ -80,11 +80,19 @@ uint16_t sockets_parse_client(const char *title, const char *own_role)
     return last;
 }
 
+/* "logical replication [apply |tablesync ]worker for subscription OID". It would occupy its publisher's slot. */
+static bool is_subscriber(const char *title)
+{
+    return strstr(title, ": logical replication ") != NULL &&
+           strstr(title, " worker for subscription ") != NULL;
+}
+
 /* One batch of the postmaster's children. */
 struct sweep {
     pid_t postmaster, after;
     struct processes children;
     uint16_t ports[PROCESSES_MAX];
+    bool subscribes[PROCESSES_MAX];
     int error;
 };
 
@@ -106,8 +114,8 @@ static void reset_if_client(struct nlmsghdr *item, void *data)
     struct sweep *sweep = data;
     const struct inet_diag_msg *entry = NLMSG_DATA(item);
     for (size_t i = 0; i < sweep->children.n; i++) {
-        if (sweep->ports[i] == ntohs(entry->id.idiag_dport) && !is_from_loopback(entry) &&
-            has_socket(sweep->children.pids[i], entry->idiag_inode)) {
+        if ((sweep->subscribes[i] || sweep->ports[i] == ntohs(entry->id.idiag_dport)) &&
+            !is_from_loopback(entry) && has_socket(sweep->children.pids[i], entry->idiag_inode)) {
             int error = netlink_destroy_socket(entry->idiag_family, entry->id);
             bool is_gone = error == 0 || error == ENOENT || error == ESTALE;
             sweep->error = is_gone ? sweep->error : error;
@@ -124,6 +132,7 @@ int sockets_reset_clients(pid_t postmaster, const char *own_role)
             char title[1024];
             (void)file_head(PHRASE("/proc/%d/cmdline", sweep.children.pids[i]), title, sizeof title);
             sweep.ports[i] = sockets_parse_client(title, own_role);
+            sweep.subscribes[i] = is_subscriber(title);
         }
         int error = visit_sockets(TCP_ESTABLISHED, reset_if_client, &sweep);
         if (error != 0 || n < PROCESSES_MAX) {

@@ -18,7 +18,8 @@ struct listeners {
  * those on the Unix socket, and those of @own_role and of the two privileged roles from `init`. */
 uint16_t sockets_parse_client(const char *title, const char *own_role);
 
-/* These return 0 or an errno. Connections from a loopback address stay too. */
+/* These return 0 or an errno. Connections from a loopback address stay too, and those of subscriptions count as
+ * clients. */
 int sockets_add_listeners(pid_t owner, struct listeners *listeners);
 int sockets_reset_clients(pid_t postmaster, const char *own_role);
 
