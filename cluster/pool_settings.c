@@ -5,9 +5,9 @@
 #include <strings.h>
 
 enum {
-    DEFAULT_CLIENTS = 800, /* Within systemd's 1024 files. */
-    OWN_CONNECTIONS = 10,  /* For the agents, a rejoin and the controllers' tests. */
-    FIRST_POOLS = 5,       /* So many can fill at once before any agent has noticed. */
+    DEFAULT_CLIENTS = 5000, /* All clients choose the first host, and try no other if it is full. */
+    OWN_CONNECTIONS = 10,   /* For the agents, a rejoin and the controllers' tests. */
+    FIRST_POOLS = 5,        /* So many can fill at once before any agent has noticed. */
     SPARE_FILES = 20,
     NUMBER_MAX = 1000000,
 };

@@ -3,6 +3,8 @@ of the latter share one installation, and each leaves it healthy."""
 import concurrent.futures
 import contextlib
 import re
+import resource
+import socket
 
 import psycopg2
 import pytest
@@ -299,6 +301,18 @@ def test_check_says_why_the_poolers_refuse_the_owner_of_a_database(site):
     primary.sql("ALTER ROLE shop NOSUPERUSER")
     assert "has SUPERUSER" not in primary.run("pgregent check")
     primary.sql("DROP DATABASE shop; DROP ROLE shop")
+
+
+@pytest.mark.on_request
+def test_the_first_pooler_has_room_for_a_fleet_of_clients(site):
+    site.wait_healthy()
+    resource.setrlimit(resource.RLIMIT_NOFILE, 2 * (resource.getrlimit(resource.RLIMIT_NOFILE)[1],))
+    first = site.machines[0]
+    with contextlib.ExitStack() as stack:
+        with site.application.network():
+            for _ in range(2000):
+                stack.enter_context(socket.create_connection((first.address, 6432)))
+        assert ask(site.application, f"{site.pooled_dsn} host={first.address}", "SELECT true")
 
 
 @pytest.mark.on_request
