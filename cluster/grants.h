@@ -2,6 +2,7 @@
 #ifndef CLUSTER_GRANTS_H
 #define CLUSTER_GRANTS_H
 
+#include "base/text.h"
 #include "cluster/passwords.h"
 
 #define GRANTS_SQL                                                                                           \
@@ -32,5 +33,12 @@
     "GRANT EXECUTE ON FUNCTION pg_log_standby_snapshot() TO " INIT_CONTROLLER_ROLE ";"                       \
     "ALTER ROLE " INIT_CONTROLLER_ROLE " SET transaction_timeout = 0;"                                       \
     "ALTER ROLE " INIT_CONTROLLER_ROLE " SET event_triggers = off"
+
+/* Those of the last four that apply to a server of this major version. */
+#define GRANTS_FOR_VERSION(version, has_archive)                                                             \
+    TEXT("%s; %s; %s; %s", (version) >= 14 ? GRANTS_FROM_14_SQL : "",                                        \
+         (version) >= 15 ? GRANTS_FROM_15_SQL : "",                                                          \
+         (version) >= 15 && (has_archive) ? GRANT_FOR_ARCHIVE_SQL : "",                                      \
+         (version) >= 17 ? GRANTS_FROM_17_SQL : "")
 
 #endif

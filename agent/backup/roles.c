@@ -66,9 +66,6 @@ void roles_renew(struct job *job, const json_t *server)
                                      : "NULL"));
     const char *command = server_show(job, "restore_command", &program);
     run(job, connection,
-        TEXT("%s; %s; %s; %s; COMMIT", job->version >= 14 ? GRANTS_FROM_14_SQL : "",
-             job->version >= 15 ? GRANTS_FROM_15_SQL : "",
-             job->version >= 15 && command != NULL && *command != '\0' ? GRANT_FOR_ARCHIVE_SQL : "",
-             job->version >= 17 ? GRANTS_FROM_17_SQL : ""));
+        TEXT("%s; COMMIT", GRANTS_FOR_VERSION(job->version, command != NULL && *command != '\0')));
     PQfinish(connection);
 }

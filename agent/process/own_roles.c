@@ -38,13 +38,18 @@ static const char greeting[] =
     "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
     " substring(shobj_description(oid, 'pg_authid') FROM '^" PASSWORDS_COMMENT "([0-9]{1,15})$'),"
     " CASE WHEN rolvaliduntil < 'infinity' THEN greatest(extract(epoch FROM rolvaliduntil), 1)::int8 END,"
-    " (SELECT s.xmin FROM pg_db_role_setting s WHERE setrole = pg_authid.oid AND setdatabase = 0)"
+    " (SELECT s.xmin FROM pg_db_role_setting s WHERE setrole = pg_authid.oid AND setdatabase = 0),"
+    /* Only a database that initdb has not made has such an OID. A membership outlasts a database. */
+    " (SELECT d.oid >= 16384 FROM pg_database d WHERE datname = 'postgres' AND datname = current_database())"
+    "  AND NOT has_function_privilege(oid, 'pg_read_binary_file(text)', 'EXECUTE'),"
+    " pg_has_role(oid, 'pg_read_all_stats', 'MEMBER')"
     " FROM pg_authid WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE
     "') ORDER BY rolname";
-enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, SETTINGS, COLUMN_NR };
+enum column { NAME, VERIFIER, ALTER, REMARK, EXPIRES, SETTINGS, LOST_GRANTS, HAS_POLICY, COLUMN_NR };
 
 struct state {
     bool exists[ROLE_NR];
+    bool has_lost_grants, has_policy; /* For own_database_grant(). */
     char verifiers[ROLE_NR][SCRAM_TEXT_SIZE];
     int64_t generation;
     int64_t expires_s; /* The first VALID UNTIL; 0: none. */
@@ -240,6 +245,8 @@ static void read_role(const PGresult *result, int row, enum role role, struct st
     }
     if (role == REPLICATOR) {
         state->generation = strtoll(PQgetvalue(result, row, REMARK), NULL, 10);
+        state->has_lost_grants = *PQgetvalue(result, row, LOST_GRANTS) == 't';
+        state->has_policy = *PQgetvalue(result, row, HAS_POLICY) == 't';
     }
     if (expires_s > 0 && (state->expires_s == 0 || expires_s < state->expires_s)) {
         state->expires_s = expires_s;
@@ -269,6 +276,9 @@ static void on_state(const PGresult *result, const struct error *err)
     roles.is_busy = false;
     if (err != NULL || !read_state(result, &now)) {
         return;
+    }
+    if (now.has_lost_grants) {
+        own_database_grant(roles.agent, now.has_policy);
     }
     bool is_steady = strcmp(now.sql, roles.last.sql) == 0; /* A restore changes one role after another. */
     follow_change(&now);

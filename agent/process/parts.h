@@ -31,6 +31,11 @@ void own_roles_describe(json_t *result);
 /* Is this the primary, with another password for the replication role than the host's passfile? */
 bool own_roles_are_locked_out(void);
 
+/* Creates the database postgres on the primary if it was dropped. Every second. */
+void own_database_tick(const struct agent *agent);
+/* That database is new, and lacks pgregent's privileges. @has_policy: they include POLICY_GRANTS_SQL. */
+void own_database_grant(const struct agent *agent, bool has_policy);
+
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
 void old_lookup_tick(const struct agent *agent);
 void old_lookup_hear_peer(const char *name, const json_t *report);

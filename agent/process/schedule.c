@@ -25,6 +25,7 @@ static void on_tick(uv_timer_t *timer)
     restarter_tick(agent);
     trial_watch_tick(agent);
     pools_tick(agent);
+    own_database_tick(agent);
     own_roles_tick(agent);
     passwords_tick(agent);
     old_lookup_tick(agent);

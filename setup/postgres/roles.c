@@ -41,15 +41,6 @@ static void grant_for_version(const struct setup *setup, struct session *session
     }
 }
 
-static void grant_all(const struct setup *setup, struct session *session)
-{
-    (void)session_run(session, GRANTS_SQL);
-    if (*setup->bundle.client_method != '\0') {
-        (void)session_run(session, POLICY_GRANTS_SQL);
-    }
-    grant_for_version(setup, session);
-}
-
 static int run_roles(struct setup *setup, struct error *err)
 {
     const struct bundle *bundle = &setup->bundle;
@@ -58,7 +49,11 @@ static int run_roles(struct setup *setup, struct error *err)
     create_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
                 bundle->controller_password);
     create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
-    grant_all(setup, &session);
+    (void)session_run(&session, GRANTS_SQL);
+    if (*bundle->client_method != '\0') {
+        (void)session_run(&session, POLICY_GRANTS_SQL);
+    }
+    grant_for_version(setup, &session);
     (void)session_run(&session, "COMMIT");
     return session_close(&session);
 }
@@ -103,49 +98,28 @@ int roles_update_privileges(const struct setup *setup, struct error *err)
     return session_close(&session);
 }
 
-/* --- On the primary's host, for a cluster of an earlier release or a database postgres that was created anew */
-
-static bool lacks_function(struct session *session, const char *function)
-{
-    return session_holds(
-        session, text_printf("NOT pg_is_in_recovery() AND NOT has_function_privilege('" REPLICATION_ROLE
-                             "', '%s', 'EXECUTE')",
-                             function));
-}
-
-static bool has_lost_grants(struct session *session)
-{
-    return lacks_function(session, "pg_read_binary_file(text)");
-}
+/* --- For a cluster of an earlier release, on the primary's host */
 
 static bool plan_grant(struct setup *setup)
 {
-    if (!setup_has_done(setup, STEP_AGENT)) {
+    if (*setup->bundle.client_method == '\0' || !setup_has_done(setup, STEP_AGENT)) {
         return false;
     }
     struct session session = session_open(setup, "postgres", NULL);
-    const bool needs_all = has_lost_grants(&session),
-               needs_policy =
-                   *setup->bundle.client_method != '\0' && lacks_function(&session, "pg_hba_file_rules()");
+    bool is_needed =
+        session_holds(&session, "NOT pg_is_in_recovery() AND NOT has_function_privilege('" REPLICATION_ROLE
+                                "', 'pg_hba_file_rules()', 'EXECUTE')");
     (void)session_close(&session);
-    if (needs_all) {
-        plan_add(setup, "Grant pgregent's roles their privileges in the database postgres again.");
-    } else if (needs_policy) {
+    if (is_needed) {
         plan_add(setup, "Let " REPLICATION_ROLE " read the roles, rules and sessions, for PgBouncer.");
     }
-    return needs_all || needs_policy;
+    return is_needed;
 }
 
 static int run_grant(struct setup *setup, struct error *err)
 {
     struct session session = session_open(setup, "postgres", err);
-    (void)session_run(&session, "BEGIN");
-    if (has_lost_grants(&session)) {
-        grant_all(setup, &session);
-    } else {
-        (void)session_run(&session, POLICY_GRANTS_SQL);
-    }
-    (void)session_run(&session, "COMMIT");
+    (void)session_run(&session, POLICY_GRANTS_SQL);
     return session_close(&session);
 }
 

@@ -360,14 +360,12 @@ def test_the_locks_of_a_dead_client_are_released(site):
 
 
 @pytest.mark.on_request
-def test_a_new_database_postgres_gets_the_privileges_again(lab):
+def test_a_dropped_database_postgres_comes_back(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines
     client = site.client()
     db1.sql("DROP DATABASE postgres WITH (FORCE)", dbname="template1")
-    assert "create it again" in db1.run("pgregent check", expect=3)
-    db1.sql("CREATE DATABASE postgres", dbname="template1")
-    assert "their privileges" in db1.run("pgregent init --yes")
+    wait_for(lambda: "their privileges" in db1.run("journalctl -u pgregent-agent"), "the agent's repair", every=0.5)
     site.wait_healthy(can_fail_over=True)
     site.make_primary(db2)
     client.wait_write(db2.address)

@@ -196,7 +196,7 @@ static void add_failure(struct action *action)
     } else if (is_missing_database) {
         finding_set_fix(
             finding,
-            "If the database was dropped, create it again. On hosts from init, then repeat \"pgregent init\" or \"pgregent join\" on the primary's host. Otherwise correct login.dbname in the specification.");
+            "If the database was dropped, create it again. On hosts from init, the primary's agent does that within seconds. Otherwise correct login.dbname in the specification.");
     } else if (is_denied && strstr(err->message, "Permission denied") != NULL) {
         finding_set_fix(finding, "Correct the owner and the mode of the data directory and its files.");
     } else if (is_denied) {
