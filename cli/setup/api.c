@@ -207,6 +207,11 @@ static const char *edit(struct cli *cli, const char *spec, const struct spec_cha
     if (change->site != NULL) {
         return has_node ? spec_set_site(spec, change->node, change->site) : NULL;
     }
+    const bool adds_frontend = change->frontend != NULL && !spec_has(spec, "frontends", change->node) &&
+                               has_room_for_frontend(cli, spec);
+    if (has_node && adds_frontend) {
+        return spec_add(spec, "frontends", change->node, change->frontend);
+    }
     if (has_node == (change->members != NULL)) {
         return NULL;
     }
@@ -215,10 +220,7 @@ static const char *edit(struct cli *cli, const char *spec, const struct spec_cha
         return change->keeps_frontend ? spec : spec_remove(spec, "frontends", change->node);
     }
     spec = spec_raise_acks(spec_add(spec, "nodes", change->node, change->members), change->acks);
-    return change->frontend == NULL || spec_has(spec, "frontends", change->node) ||
-                   !has_room_for_frontend(cli, spec)
-               ? spec
-               : spec_add(spec, "frontends", change->node, change->frontend);
+    return adds_frontend ? spec_add(spec, "frontends", change->node, change->frontend) : spec;
 }
 
 /* @ret_spec is the text that was sent. */

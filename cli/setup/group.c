@@ -78,6 +78,11 @@ static bool plan_node(struct setup *setup)
             setup,
             "Manage the server as node %s of cluster %s. Once a standby has joined, each commit waits for one%s.",
             name, cluster, setup->host.commits_elsewhere ? " in another site" : "");
+    } else if (setup_has_done(setup,
+                              endpoints_step.name)) { /* It is a node, and is getting its controller. */
+        if (frontend_members(setup) != NULL) {
+            plan_add(setup, "Add this host's PgBouncer to cluster %s.", cluster);
+        }
     } else {
         plan_add(setup, "Add the node %s to cluster %s%s.%s", name, cluster,
                  setup->host.is_delayed ? ", as a delayed standby" : "",

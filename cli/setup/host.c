@@ -13,8 +13,10 @@
 #include "setup/host/network.h"
 #include "setup/invitation/exchange.h"
 #include "setup/patroni/patroni.h"
+#include "setup/pooler/pooler.h"
 #include "setup/postgres/data_files.h"
 #include "setup/postgres/server_unit.h"
+#include "setup/succession/succession.h"
 #include "setup/survey/layout.h"
 
 enum { TOKEN_LINE_SIZE = 256, FORMAT_OF_SITES = 3 };
@@ -299,6 +301,15 @@ int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *
     return ERR_OK;
 }
 
+int read_own_invitation(const struct cli *cli, const struct setup *setup, struct bundle *bundle,
+                        struct error *err)
+{
+    struct cli asker = *cli;
+    asker.options[OPTION_NAME] = setup->bundle.name;
+    asker.options[OPTION_ADDRESS] = setup->bundle.address;
+    return read_invitation(&asker, bundle, err);
+}
+
 static const char *stash(const struct setup *setup, const char *name)
 {
     const char *path = file_in_memory(bundle_file(&setup->bundle, name));
@@ -387,6 +398,28 @@ static int prepare_joiner(struct cli *cli, struct setup *setup, struct error *er
     return rv == ERR_OK ? survey_invited(cli, setup, err) : rv;
 }
 
+/* A node that has joined without a controller gets one. Its certificate takes an invitation. */
+static int prepare_controller(const struct cli *cli, struct setup *setup, struct error *err)
+{
+    struct bundle bundle;
+    int rv = read_own_invitation(cli, setup, &bundle, err);
+    if (rv != ERR_OK) {
+        return rv;
+    }
+    if (strcmp(succession_group_of(bundle_file(&bundle, "ca.crt")),
+               succession_group_of(file_text(TLS_DIR "/ca.crt"))) != 0) {
+        return error_set(err, ERR_REFUSED, "the token is from another group of controllers");
+    }
+    setup->bundle.files = bundle.files;
+    setup->bundle.endpoints = bundle.endpoints;
+    setup->bundle.controller_password = bundle.controller_password;
+    setup->host.is_controller = true;
+    (void)json_object_del(setup->done, credentials_step.name);
+    (void)json_object_del(setup->done, units_step.name);
+    (void)json_object_del(setup->done, node_step.name);
+    return pooler_survey(setup, err);
+}
+
 static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct error *err)
 {
     int rv = read_wishes(cli, &setup->wishes, err);
@@ -409,6 +442,10 @@ static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct er
             use_credentials(cli, setup);
         }
         return rv;
+    }
+    if (rv == ERR_OK && cli->options[OPTION_WITH_CONTROLLER] != NULL && !setup->host.is_controller &&
+        setup_has_done(setup, "invitation")) {
+        rv = prepare_controller(cli, setup, err);
     }
     rv = rv == ERR_OK ? check_resumption(cli, setup, is_init, err) : rv;
     if (rv != ERR_OK) {

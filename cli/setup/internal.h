@@ -25,6 +25,9 @@ int read_wishes(const struct cli *cli, struct wishes *ret_wishes, struct error *
 int run_setup(struct cli *cli, bool is_init);
 /* From the token or bundle in the argument, or else from a token on standard input. */
 int read_invitation(const struct cli *cli, struct bundle *bundle, struct error *err);
+/* The same on a host that is set up, under its name and address. */
+int read_own_invitation(const struct cli *cli, const struct setup *setup, struct bundle *bundle,
+                        struct error *err);
 /* Talks to the controllers with the bundle's certificates, or with the installed ones once it has none. */
 void use_credentials(struct cli *cli, const struct setup *setup);
 /* Takes the decisions for a host that has its bundle. */

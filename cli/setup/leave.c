@@ -331,7 +331,7 @@ static void plan_removal(struct leave *leave, const struct survey *survey)
                     .hint =
                         setup->host.is_witness
                             ? "To replace this witness, let the new one join first."
-                            : "To replace this host, let the new one join first, with --with-controller."));
+                            : "First run \"pgregent join --with-controller\" on a new host, or on one that has no controller."));
     }
     if (survey->standing == STANDING_UNKNOWN && leave->outcome != OUTCOME_ALONE) {
         plan_warn(

@@ -81,14 +81,11 @@ static int accept_invitation(struct cli *cli, struct setup *setup, struct error 
 {
     const char *own = succession_group_of(file_text(TLS_DIR "/ca.crt"));
     const bool is_taken_over = succession_has_begun(setup, own) || controllers_know_of_takeover(cli, setup);
-    struct cli asker = *cli;
     struct bundle bundle;
     if (cli->n_arguments == 0 && !is_taken_over) {
         return ERR_NOT_FOUND;
     }
-    asker.options[OPTION_NAME] = setup->bundle.name;
-    asker.options[OPTION_ADDRESS] = setup->bundle.address;
-    int rv = read_invitation(&asker, &bundle, err);
+    int rv = read_own_invitation(cli, setup, &bundle, err);
     if (rv != ERR_OK && !is_taken_over) {
         say_problem(stderr, "warning",
                     PROBLEM(.message = "the token or bundle cannot be used, so this host stays in its group",

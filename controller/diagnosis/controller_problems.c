@@ -117,7 +117,7 @@ void report_controllers(struct report *report)
                     .hint =
                         container_is_here()
                             ? "Get an odd number: let a container finish joining, or add or remove one."
-                            : "Get an odd number: add a host with \"pgregent invite\" and \"pgregent join\", or "
+                            : "Get an odd number: run \"pgregent invite\", and \"pgregent join --with-controller\" on a host without one. Or "
                               "use \"pgregent controller add\" or \"pgregent controller remove\"."));
         list_as_warning(report);
     }

@@ -219,6 +219,15 @@ static int install_for_server(const struct setup *setup, struct error *err)
                : rv;
 }
 
+static int install_for_host(const struct setup *setup, struct error *err)
+{
+    int rv = directory_make(TLS_DIR, 0, 0, 0755, err);
+    rv = rv == ERR_OK ? install(setup, "ca.crt", &root_account, err) : rv;
+    rv = rv == ERR_OK ? install(setup, "server-ca.crt", &root_account, err) : rv;
+    rv = rv == ERR_OK ? install_pair(setup, "operator", &root_account, err) : rv;
+    return rv == ERR_OK && !setup->host.is_witness ? install_for_server(setup, err) : rv;
+}
+
 static int run_credentials(struct setup *setup, struct error *err)
 {
     struct bundle *bundle = &setup->bundle;
@@ -231,11 +240,8 @@ static int run_credentials(struct setup *setup, struct error *err)
         rv = install_ca(bundle, "ca", CA_DIR, err);
         rv = rv == ERR_OK ? install_ca(bundle, "server-ca", SERVER_CA_DIR, err) : rv;
     }
-    rv = rv == ERR_OK ? directory_make(TLS_DIR, 0, 0, 0755, err) : rv;
-    rv = rv == ERR_OK ? install(setup, "ca.crt", &root_account, err) : rv;
-    rv = rv == ERR_OK ? install(setup, "server-ca.crt", &root_account, err) : rv;
-    rv = rv == ERR_OK ? install_pair(setup, "operator", &root_account, err) : rv;
-    rv = rv == ERR_OK && !setup->host.is_witness ? install_for_server(setup, err) : rv;
+    /* A node that gets its controller later has these in use. */
+    rv = rv == ERR_OK && !setup_has_done(setup, STEP_AGENT) ? install_for_host(setup, err) : rv;
     rv = rv == ERR_OK && setup->host.is_controller ? install_for_controller(setup, err) : rv;
     rv = rv == ERR_OK ? file_put(CLI_FILE, credentials_cli_settings(bundle->endpoints), 0, 0, 0600, err) : rv;
     if (rv == ERR_OK) { /* The state that records this step has no keys. */

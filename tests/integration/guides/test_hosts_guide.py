@@ -68,7 +68,8 @@ def test_a_host_is_added_and_removed_and_a_dead_one_is_replaced(lab):
     assert verdict.sound, verdict
 
 
-def test_a_host_that_is_up_is_replaced_with_its_controller(lab):
+@pytest.mark.parametrize("joins_twice", [False, True])
+def test_a_host_that_is_up_is_replaced_with_its_controller(lab, joins_twice):
     site = Installation(lab)
     db1, db2, db3 = site.machines
     client = site.client()
@@ -76,9 +77,15 @@ def test_a_host_that_is_up_is_replaced_with_its_controller(lab):
 
     db4 = Machine(lab, "db4", "10.0.0.14", site.version)
     db4.install()
+    if joins_twice:
+        db4.run("pgregent join --yes", typed=TOKEN.search(db1.run("pgregent invite"))[1])
+        db1.run("pgregent rotate passwords --yes")
     db4.run("pgregent join --with-controller --yes", typed=TOKEN.search(db1.run("pgregent invite"))[1])
     assert "no quorum" not in db3.run("pgregent leave --yes")
     site.machines = [db1, db2, db4]
     site.wait_healthy(can_fail_over=True)
     assert controllers(db1) == ["db1", "db2", "db4"]
+    assert [pooler["name"] for pooler in db1.status()["path"]["frontends"]] == ["db1", "db2", "db4"]
+    site.make_primary(db2)
+    assert ask(site.application, with_hosts(POOLED_DSN, [db4]), "SELECT NOT pg_is_in_recovery()")
     assert client.failures() == [] and site.verdict().sound
