@@ -7,8 +7,11 @@
 #include "agent/local_pooler.h"
 #include "agent/pooler/console.h"
 #include "agent/pooler/pooler_sockets.h"
+#include "base/clock.h"
 #include "base/pg_blocking.h"
 #include "cluster/probe_role.h"
+
+enum { REMEMBERED_MS = 3600 * 1000 };
 
 static struct {
     const struct agent *agent;
@@ -17,6 +20,8 @@ static struct {
     json_t *marked;
     json_t *commands;
     bool is_busy;
+    char role[64]; /* Of the last client. */
+    uint64_t role_ms;
 } eviction;
 
 static void mark(json_t *set, const char *key)
@@ -115,6 +120,8 @@ static void on_clients(const PGresult *clients, const struct error *err)
                 NULL) {
             continue;
         }
+        (void)text_format(eviction.role, sizeof eviction.role, "%s", pg_cell(clients, row, "user"));
+        eviction.role_ms = clock_now_ms();
         if (*pg_cell(clients, row, "link") != '\0') {
             mark(remaining, key);
         } else if (*id != '\0') {
@@ -129,6 +136,11 @@ static void on_clients(const PGresult *clients, const struct error *err)
     eviction.marked = remaining;
     disconnect(peers);
     json_decref(peers);
+}
+
+const char *eviction_last_role(void)
+{
+    return clock_now_ms() - eviction.role_ms < REMEMBERED_MS ? eviction.role : "";
 }
 
 void eviction_tick(const struct agent *agent)

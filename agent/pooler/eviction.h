@@ -14,4 +14,7 @@ void eviction_note(json_t *roles, json_t *entries);
 /* As soon as PgBouncer has loaded those, and every second. */
 void eviction_tick(const struct agent *agent);
 
+/* The role of the last client that had to go, for an hour; otherwise "". */
+const char *eviction_last_role(void);
+
 #endif

@@ -45,13 +45,15 @@ static const char greeting[] =
     "   OR pg_last_xact_replay_timestamp() > now() - interval '2 s') THEN 'current' END AS state"
     "  FROM pg_stat_get_wal_receiver();"
     " PREPARE catalogs AS SELECT * FROM ("
-    " SELECT 1 AS kind, rolname AS name, CASE WHEN oid NOT IN (" PRIVILEGED_ROLES_SQL ")"
-    "  AND (rolvaliduntil > now()) IS NOT false THEN rolpassword END FROM pg_authid WHERE rolcanlogin"
-    " UNION ALL SELECT 2, datname, oid || ' ' || datdba FROM pg_database"
+    " SELECT 1 AS kind, rolname AS name, CASE WHEN NOT is_privileged"
+    "  AND (rolvaliduntil > now()) IS NOT false THEN rolpassword END, is_privileged"
+    "  FROM (SELECT *, oid IN (" PRIVILEGED_ROLES_SQL ") AS is_privileged FROM pg_authid) AS role"
+    "  WHERE rolcanlogin"
+    " UNION ALL SELECT 2, datname, oid || ' ' || datdba, false FROM pg_database"
     "  WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2"
     ") AS item ORDER BY kind, name <> 'postgres', name";
 
-enum column { KIND, NAME, VALUE };
+enum column { KIND, NAME, VALUE, IS_PRIVILEGED };
 #define KIND_ROLE '1'
 
 static struct {
@@ -60,6 +62,7 @@ static struct {
     bool is_asked;   /* A worker waits for this round (REFRESH_TAKEN_FILE). */
     bool is_current; /* This round has put the present state into the files. */
     json_t *findings;
+    struct names privileged; /* Roles. */
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
     struct asker local, primary;
     struct asker *source; /* This round's: one of those. */
@@ -260,6 +263,17 @@ json_t *pools_describe_findings(void)
                                        pools.agent->config.node),
                                    .detail = pools.complaint)));
     }
+    const char *role = eviction_last_role();
+    if (names_have(&pools.privileged, role)) {
+        (void)json_array_insert_new(
+            findings, 0,
+            problem_encode(PROBLEM(
+                    .code = "role_not_pooled",
+                    .message = PHRASE("PgBouncer has disconnected the clients of role %s", role),
+                    .detail =
+                        "It admits no role that has SUPERUSER, REPLICATION or access to the server's files.",
+                    .hint = "Revoke that right, or connect directly to PostgreSQL.")));
+    }
     return findings;
 }
 
@@ -321,6 +335,7 @@ static void read_lists(const PGresult *result)
 {
     const char *skipped = "";
     unsigned n_skipped = 0;
+    names_release(&pools.privileged);
     json_decref(pools.update.roles);
     json_decref(pools.update.databases);
     (void)memset(&pools.update, 0, sizeof pools.update);
@@ -331,6 +346,9 @@ static void read_lists(const PGresult *result)
         bool is_role = *PQgetvalue(result, row, KIND) == KIND_ROLE;
         (void)json_object_set_new_nocheck(is_role ? pools.update.roles : pools.update.databases, name,
                                           json_string_nocheck(PQgetvalue(result, row, VALUE)));
+        if (*PQgetvalue(result, row, IS_PRIVILEGED) == 't') {
+            names_add(&pools.privileged, name);
+        }
         if (!(is_role ? role_is_listable(name) : database_is_listable(name))) {
             skipped = name;
             n_skipped++;

@@ -304,6 +304,19 @@ def test_check_says_why_the_poolers_refuse_the_owner_of_a_database(site):
 
 
 @pytest.mark.on_request
+def test_status_says_why_the_poolers_have_disconnected_an_application(site):
+    primary = site.wait_healthy()
+    with site.application.network():
+        connection = psycopg2.connect(site.pooled_dsn)
+    with contextlib.closing(connection):
+        primary.sql("ALTER ROLE app SUPERUSER")
+        wait_problem(primary, "role_not_pooled", "role app")
+    primary.sql("ALTER ROLE app NOSUPERUSER")
+    wait_for(lambda: "role_not_pooled" not in str(primary.status()), "the warning ends", every=0.5)
+    site.client().stop()
+
+
+@pytest.mark.on_request
 def test_the_first_pooler_has_room_for_a_fleet_of_clients(site):
     site.wait_healthy()
     resource.setrlimit(resource.RLIMIT_NOFILE, 2 * (resource.getrlimit(resource.RLIMIT_NOFILE)[1],))

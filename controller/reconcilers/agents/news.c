@@ -58,7 +58,7 @@ static void read_text(const json_t *object, const char *key, char *ret_text, siz
 static json_t *read_findings(const json_t *given)
 {
     static const char *const codes[] = {"pool_lists_stale", "pool_name_taken", "pooler_locked_out",
-                                        "rule_not_pooled", NULL};
+                                        "role_not_pooled",  "rule_not_pooled", NULL};
     json_t *findings = json_array();
     for (size_t i = 0; i < json_array_size(given) && i < FINDINGS_MAX; i++) {
         const struct problem it = problem_decode(json_array_get(given, i));

@@ -177,6 +177,9 @@ static void report_findings(const struct watch *watch, struct reconciler_report 
             problem.subject = contact->name;
             if (json_object_get(told, problem.message) == NULL) {
                 report_finding(report, REPORT_WARNING, problem);
+                if (strcmp(problem.code, "role_not_pooled") == 0) { /* An application is down. */
+                    problem_list_add(report->problems, REPORT_WARNING, NULL, problem);
+                }
             }
             (void)json_object_set_new(told, problem.message, json_true());
         }
