@@ -15,6 +15,7 @@ enum link {
     LINK_NODE,
     LINK_HOST,
     LINK_SITE,
+    LINK_REPLACING,         /* A restore has paused the cluster, or made its primary. */
     LINK_CONTROLLERS,       /* The cause is about a site that has some. */
     LINK_PRIMARY,           /* The cause is about the primary. */
     LINK_SYNCHRONOUS,       /* The cause is about a standby that may be synchronous. */
@@ -67,6 +68,10 @@ static const struct cause_rule {
     {CODES(REASON_FRONTEND_UNREACHABLE), LINK_HOST, CODES(HOOK_FAILS)},
     /* Only a leader asks the agents, so nobody can tell then whether one has closed its pooler. */
     {CODES(REASON_NO_QUORUM), LINK_ANY, CODES(REASON_FRONTEND_UNREACHABLE)},
+    /* A restore that has stopped the cluster */
+    {CODES("restore_running"), LINK_REPLACING,
+     CODES(REASON_CLUSTER_PAUSED, REASON_SERVER_STOPPED, NODE_DOWN, REASON_FAILOVER_BLOCKED, "second_primary",
+           "former_primary_unfenced", REASON_STANDBY_NOT_STREAMING)},
     /* A lost server */
     {CODES(REASON_DISK_FULL), LINK_HOST, CODES(REASON_CONTROLLER_DOWN)},
     {CODES(REASON_DISK_FULL), LINK_NODE,
@@ -173,6 +178,7 @@ static bool are_linked(const struct diagnosis_input *input, enum link link, cons
     const uint32_t primary = record_acting_primary(record);
     switch (link) {
     case LINK_ANY: return true;
+    case LINK_REPLACING: return record->paused || (record_is_recovering(record) && record->recovery.restores);
     case LINK_NODE: return cause->node != NO_NODE && cause->node == consequence->node;
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
     case LINK_SITE: return *cause->site != '\0' && strcmp(cause->site, consequence->site) == 0;
@@ -250,6 +256,10 @@ static void join_group(struct item *item)
                               json_pack("{s:O, s:O}", "reason_code",
                                         json_object_get(cause->json, "reason_code"), "subject",
                                         json_object_get(cause->json, "subject")));
+    /* Its own hint would have an operator work against the restore. */
+    if (is_among(CODES("restore_running"), cause)) {
+        (void)json_object_set(item->json, "hint", json_object_get(cause->json, "hint"));
+    }
     /* Any other cause keeps its level, on which `--wait` and alerts act. */
     if (is_among(CODES(REASON_SITE_DOWN, REASON_HOST_DOWN), cause)) {
         problem_set_level(cause->json, cause->group.level);

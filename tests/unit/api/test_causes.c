@@ -289,11 +289,24 @@ static void test_a_drained_standby_is_synchronous_until_it_has_left(void **state
                   "pg3 is drained and is not promoted, but is still synchronous");
 }
 
+static void test_a_restore_explains_what_it_has_stopped(void **state)
+{
+    struct world *world = *state;
+    problem_list_add(reported_problems, REPORT_WARNING, NULL,
+                     PROBLEM(.code = "restore_running", .message = "something", .hint = "Wait."));
+    add(REPORT_WARNING, "pg3", REASON_SERVER_STOPPED, "pg3");
+    expect_problems(world, "restore_running() server_stopped(pg3)");
+    world->core.record.paused = true;
+    expect_problems(world, "restore_running() >cluster_paused() >server_stopped(pg3)");
+    expect_member(world, "problems", 1, "hint", "Wait.");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_restore_explains_what_it_has_stopped),
         TEST(test_a_host_is_down_only_if_all_its_parts_are_silent),
         TEST(test_a_silent_server_alone_is_no_lost_host),
         TEST(test_the_host_that_answers_is_never_down),
