@@ -164,6 +164,7 @@ static void test_status_names_what_is_not_as_it_should_be(void **state)
     world->raft.n_peers = 1;
     world->raft.peers[0] = (struct raftlog_peer_status){.member = {.id = 2, .name = "c2"},
                                                         .voter = true,
+                                                        .connected = true,
                                                         .certificate_expiry_ms = clock_wall_ms() + 90000000};
     expect(world, "viewer", "GET " CLUSTER, NULL, 200, "the certificate of c2 expires in 1 day");
     expect(world, "viewer", "GET " CLUSTER, NULL, 200,

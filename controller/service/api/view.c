@@ -109,6 +109,17 @@ static void consider_lockout(const struct api_source *source, const struct core 
     report_release(&report);
 }
 
+/* A leader that wakes from a stall takes a moment to learn that it was replaced. */
+static void read_raft(const struct api_source *source, struct raftlog_status *ret_raft)
+{
+    unsigned n_voters, n_up;
+    source->raft(source->data, ret_raft);
+    count_voters(ret_raft, &n_voters, &n_up);
+    if (ret_raft->is_leader && 2 * n_up <= n_voters) {
+        ret_raft->leader_id = 0;
+    }
+}
+
 void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
 {
     (void)memset(ret, 0, sizeof *ret);
@@ -118,7 +129,7 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
         readiness_ask_core(core, ret);
     }
     struct raftlog_status raft;
-    source->raft(source->data, &raft);
+    read_raft(source, &raft);
     if (ret->is_ready && raft.leader_id == 0) {
         readiness_set_obstacle(
             ret, READINESS_BLOCKED,
@@ -184,7 +195,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     struct writes writes;
     struct members members;
     struct reconciler_report report;
-    source->raft(source->data, &raft);
+    read_raft(source, &raft);
     cluster_readiness(source, core, &readiness);
     writes_judge(core, &writes);
     read_members(source, &members);

@@ -301,11 +301,20 @@ static void test_a_restore_explains_what_it_has_stopped(void **state)
     expect_member(world, "problems", 1, "hint", "Wait.");
 }
 
+static void test_a_leader_that_reaches_no_majority_is_none(void **state)
+{
+    struct world *world = *state;
+    world->raft.is_leader = true;
+    world->raft.peers[0].last_contact_ms = world->raft.peers[1].last_contact_ms = 20000;
+    expect_problems(world, "no_quorum()");
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_a_leader_that_reaches_no_majority_is_none),
         TEST(test_a_restore_explains_what_it_has_stopped),
         TEST(test_a_host_is_down_only_if_all_its_parts_are_silent),
         TEST(test_a_silent_server_alone_is_no_lost_host),
