@@ -29,6 +29,30 @@ def count_admitting(poolers, host, dsn):
     return sum(map(admits, poolers))
 
 
+def test_the_primary_is_lost_while_releases_are_mixed(lab):
+    site = Installation(lab, release="0.3.0")
+    upgrade, _ = blocks("upgrading.md", "2. Upgrade each host, the leader last")
+    clients = [site.client(first=machine) for machine in site.machines]
+    db1, db2, db3 = site.machines
+    # First a primary of the old release is lost, and then one of the new.
+    for machine, victim in (db2, db1), (db3, db3), (db1, None):
+        machine.replace_package()
+        machine.run(upgrade, typed="y\n")
+        site.wait_healthy(can_fail_over=True)
+        if victim:
+            assert " 0.3.0 " in machine.run("pgregent controller list")
+            site.make_primary(victim)
+            site.wait_healthy(can_fail_over=True)
+            with site.without_power(victim):
+                for client in clients:
+                    client.wait_write(other_than=victim.address)
+            assert site.wait_healthy(can_fail_over=True) is not victim
+    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 4, "the group has format 4")
+    assert [recovery["kind"] for recovery in site.history()].count("failover") == 2
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+
+
 def test_hosts_are_upgraded_under_writes_on_both_routes(lab):
     lab.add_site("east", "db1", "db2", "db3")  # Or the hosts' subnet, which `init` admits, would include every client.
     site = Installation(lab, release="0.3.0")
