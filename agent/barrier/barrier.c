@@ -13,17 +13,20 @@
 #include "agent/barrier/table.h"
 #include "agent/files.h"
 #include "agent/postmaster.h"
+#include "base/clock.h"
 #include "base/log.h"
 
 enum {
     AGENTS_MAX = 16, /* A host may run several servers. */
     SWEEP_EVERY_MS = 250,
+    DELAY_MAX_MS = 7500, /* The agent ends a delay sooner, unless it hangs. */
 };
 
 /* The connection of an agent. */
 struct post {
     int fd, table; /* -1: none. */
     struct barrier_order order;
+    uint64_t ordered_ms;
     bool has_complained;
 };
 
@@ -51,6 +54,7 @@ static bool take_order(struct post *post)
         !process_is_postgres(order->postmaster)) {
         return false;
     }
+    post->ordered_ms = clock_now_ms();
     int former = post->table;
     post->table = -1;
     int error = sockets_add_listeners(order->postmaster, &listeners);
@@ -66,7 +70,8 @@ static bool take_order(struct post *post)
 /* Again and again: a login may have been under way, and the cluster's own hosts can open new sessions. */
 static void sweep(struct post *post)
 {
-    if (!process_is_postgres(post->order.postmaster)) {
+    if (!process_is_postgres(post->order.postmaster) ||
+        (post->order.only_delays && clock_now_ms() - post->ordered_ms > DELAY_MAX_MS)) {
         lift(post);
         return;
     }
