@@ -129,4 +129,7 @@
 #define REASON_NO_LEADER        "no_leader"
 #define REASON_NO_SPARE_STANDBY "no_spare_standby"
 
+/* The reason of the pause in which a restore stops the cluster. */
+#define RESTORE_PAUSE_REASON "a restore is replacing the data"
+
 #endif

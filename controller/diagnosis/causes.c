@@ -178,7 +178,9 @@ static bool are_linked(const struct diagnosis_input *input, enum link link, cons
     const uint32_t primary = record_acting_primary(record);
     switch (link) {
     case LINK_ANY: return true;
-    case LINK_REPLACING: return record->paused || (record_is_recovering(record) && record->recovery.restores);
+    case LINK_REPLACING:
+        return (record->paused && strcmp(record->pause_reason, RESTORE_PAUSE_REASON) == 0) ||
+               (record_is_recovering(record) && record->recovery.restores);
     case LINK_NODE: return cause->node != NO_NODE && cause->node == consequence->node;
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
     case LINK_SITE: return *cause->site != '\0' && strcmp(cause->site, consequence->site) == 0;

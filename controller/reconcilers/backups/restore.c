@@ -15,10 +15,9 @@
 #include "base/passfile.h"
 #include "base/scram.h"
 #include "cluster/passwords.h"
+#include "cluster/reasons.h"
 #include "controller/reconcilers/backups/internal.h"
 #include "controller/reconcilers/restart/steps.h"
-
-#define PAUSE_REASON "a restore is replacing the data"
 
 enum { STOP_MS = 3 * MINUTE_MS, INSTALL_MS = 30 * MINUTE_MS, RETRY_MS = 2000, ATTEMPTS_MAX = 5 };
 
@@ -99,7 +98,7 @@ static void ask_core(struct round *round, enum request_kind kind, const char *te
 
 static bool owns_pause(const struct record *record)
 {
-    return record->paused && strcmp(record->pause_reason, PAUSE_REASON) == 0;
+    return record->paused && strcmp(record->pause_reason, RESTORE_PAUSE_REASON) == 0;
 }
 
 /* --- The copy */
@@ -214,7 +213,7 @@ static void step_stopping(struct round *round)
               json_pack("{s:I, s:I}", "id", (json_int_t)json_count_at(round->memo, "serial") + 1, "epoch",
                         (json_int_t)record->epoch));
     } else if (!record->paused || record->pause_for_ms != 0) {
-        ask_core(round, REQUEST_PAUSE, PAUSE_REASON);
+        ask_core(round, REQUEST_PAUSE, RESTORE_PAUSE_REASON);
     } else if (runner->stage == STOP) { /* If it cannot be stopped, the core fences it. */
         runner->stage++;
         if (primary.verdict == VERDICT_UP) {

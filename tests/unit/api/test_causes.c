@@ -297,6 +297,9 @@ static void test_a_restore_explains_what_it_has_stopped(void **state)
     add(REPORT_WARNING, "pg3", REASON_SERVER_STOPPED, "pg3");
     expect_problems(world, "restore_running() server_stopped(pg3)");
     world->core.record.paused = true;
+    expect_problems(world, "cluster_paused() restore_running() server_stopped(pg3)");
+    (void)snprintf(world->core.record.pause_reason, sizeof world->core.record.pause_reason,
+                   RESTORE_PAUSE_REASON);
     expect_problems(world, "restore_running() >cluster_paused() >server_stopped(pg3)");
     expect_member(world, "problems", 1, "hint", "Wait.");
 }
