@@ -1,7 +1,6 @@
 /* The verb `check`: would the agent be able to stop, start and repair this server? */
 #include "agent/worker/check.h"
 
-#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -10,7 +9,6 @@
 #include "agent/settings.h"
 #include "agent/worker/forecast.h"
 #include "agent/worker/journal.h"
-#include "agent/worker/local.h"
 #include "agent/worker/node.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
@@ -125,34 +123,6 @@ static void check_pgbackrest(struct job *job)
     }
 }
 
-/* A standby replays a database whatever its locale, but admits no session to it. */
-static void check_locales(struct job *job)
-{
-    struct error err;
-    PGresult *result =
-        !local_is_running(job)
-            ? NULL
-            : local_try(
-                  job,
-                  "SELECT locale, min(datname::text) FROM pg_database,"
-                  " unnest(ARRAY[datcollate, datctype]::text[]) AS locale WHERE datallowconn GROUP BY 1",
-                  &err);
-    for (int row = 0; row < PQntuples(result); row++) {
-        const char *name = PQgetvalue(result, row, 0);
-        locale_t locale = newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, name, NULL);
-        if (locale != NULL) {
-            freelocale(locale);
-        } else {
-            job_warn(job, PROBLEM(.code = "locale_missing",
-                                  .message = TEXT(
-                                      "its host lacks the locale %s, so it refuses logins to database %s",
-                                      name, PQgetvalue(result, row, 1)),
-                                  .hint = "Generate the locale there, and restart PostgreSQL."));
-        }
-    }
-    PQclear(result);
-}
-
 void verb_check(struct job *job)
 {
     const struct agent_config *config = job->config;
@@ -176,5 +146,4 @@ void verb_check(struct job *job)
     forecast_repairs(job);
     check_configuration(job);
     check_pgbackrest(job);
-    check_locales(job);
 }
