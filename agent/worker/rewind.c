@@ -322,6 +322,17 @@ static bool lacks_wal(struct rejoin *rejoin, const struct wal *wal, struct posit
     return is_missing;
 }
 
+/* pg_rewind keeps the segments that it has read. If the node alone was promoted, their timeline is beyond the primary's,
+ * and the next failover would take the node for diverged (R10). */
+static void remove_later_timelines(struct rejoin *rejoin, const struct wal *wal)
+{
+    char name[SEGMENT_NAME_SIZE];
+    while (wal_newest_timeline(wal) > rejoin->primary.position.timeline) {
+        const char *path = TEXT("%s/pg_wal/%s", wal->directory, wal_newest_segment(wal, name));
+        job_require(rejoin->job, unlink(path) == 0, "remove", path);
+    }
+}
+
 static void rewind_files(struct rejoin *rejoin)
 {
     struct job *job = rejoin->job;
@@ -355,6 +366,7 @@ static void rewind_files(struct rejoin *rejoin)
         job_ask_for_clone(job, "pg_rewind failed part-way" NEEDS_CLONE);
     }
     job_step(job, "rewind.copied");
+    remove_later_timelines(rejoin, &wal);
     if (lacks_wal(rejoin, &wal, parted)) {
         job_ask_for_clone(job, "needs WAL that %s has already removed" NEEDS_CLONE, rejoin->primary.name);
     }

@@ -341,6 +341,7 @@ def test_a_promotion_during_a_pause_is_named_and_can_be_undone(site):
         assert f"To keep {primary.name}, have it running" in promoted.run("pgregent status")
     primary.run("pgregent resume")
     assert site.wait_healthy(can_fail_over=True) is primary
+    site.make_primary(promoted)  # It has kept nothing of its own timeline.
 
 
 @pytest.mark.on_request
