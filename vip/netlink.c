@@ -72,8 +72,10 @@ int netlink_ask(int protocol, const struct netlink_request *request,
 int netlink_visit_sockets(int family, uint32_t states, void (*visit)(struct nlmsghdr *item, void *data),
                           void *data)
 {
-    const struct inet_diag_req_v2 body = {
-        .sdiag_family = (uint8_t)family, .sdiag_protocol = IPPROTO_TCP, .idiag_states = states};
+    const struct inet_diag_req_v2 body = {.sdiag_family = (uint8_t)family,
+                                          .sdiag_protocol = IPPROTO_TCP,
+                                          .idiag_ext = 1 << (INET_DIAG_INFO - 1),
+                                          .idiag_states = states};
     const struct netlink_request request = netlink_begin(SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, &body, sizeof body);
     return netlink_ask(NETLINK_SOCK_DIAG, &request, visit, data);
 }

@@ -19,7 +19,7 @@ void netlink_add(struct netlink_request *request, uint16_t attribute, const void
 int netlink_ask(int protocol, const struct netlink_request *request,
                 void (*visit)(struct nlmsghdr *item, void *data), void *data);
 
-/* The same for the TCP sockets in @states, a bit for each. An item is a struct inet_diag_msg. */
+/* The same for the TCP sockets in @states, a bit for each. An item is a struct inet_diag_msg, with INET_DIAG_INFO. */
 int netlink_visit_sockets(int family, uint32_t states, void (*visit)(struct nlmsghdr *item, void *data),
                           void *data);
 /* Resets a connection. ENOENT and ESTALE mean that it is gone already. */

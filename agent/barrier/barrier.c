@@ -44,14 +44,29 @@ static void lift(struct post *post)
     *post = (struct post){.fd = -1, .table = -1};
 }
 
-/* False: the agent has hung up, or sent no order. */
+static void reset_silent(const struct barrier_order *order)
+{
+    static bool has_complained;
+    int error = sockets_reset_silent(order->postmaster, order->pooler);
+    if (error != 0 && !has_complained) {
+        complain("reset the connections of silent clients", error);
+        has_complained = true;
+    }
+}
+
+/* False: the agent has hung up, or sent no order that lasts. */
 static bool take_order(struct post *post)
 {
     struct barrier_order *order = &post->order;
     struct listeners listeners = {0};
     if (recv(post->fd, order, sizeof *order, MSG_TRUNC) != sizeof *order ||
-        order->n_hosts > BARRIER_HOSTS_MAX || order->role[sizeof order->role - 1] != '\0' ||
-        !process_is_postgres(order->postmaster)) {
+        order->n_hosts > BARRIER_HOSTS_MAX || order->role[sizeof order->role - 1] != '\0') {
+        return false;
+    }
+    if (order->only_silent) {
+        reset_silent(order);
+    }
+    if (order->only_silent || !process_is_postgres(order->postmaster)) {
         return false;
     }
     post->ordered_ms = clock_now_ms();

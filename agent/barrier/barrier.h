@@ -5,7 +5,8 @@
  * connections and resets the open ones, and PostgreSQL only sees clients that have gone.
  *
  * That takes CAP_NET_ADMIN. The barrier is a process of its own so that the agent, and the servers that it starts, need
- * no capability. It touches only sockets that it finds in /proc/PID/fd, which limits it to processes of its own user.
+ * no capability. It touches only sockets that it finds in /proc/PID/fd, and those that they have accepted, which limits
+ * it to processes of its own user.
  *
  * An order lasts until its connection, the postmaster or the barrier ends. Nothing is stored, so nothing can be left
  * behind. */
@@ -31,6 +32,8 @@ struct barrier_order {
     pid_t postmaster;
     /* New connections get no answer, so that the client's kernel tries again, and open ones stay. */
     uint8_t only_delays;
+    /* The clients of both processes whose hosts are silent are reset, once. This ends the connection without an answer. */
+    uint8_t only_silent;
     pid_t pooler;  /* Its new connections are treated like the server's. 0: none. */
     char role[64]; /* The controllers'. */
     /* The cluster's own hosts, which may still connect. */

@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <linux/rtnetlink.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -34,6 +35,12 @@ static int visit_sockets(unsigned state, void (*visit)(struct nlmsghdr *item, vo
 {
     int error = netlink_visit_sockets(AF_INET, 1U << state, visit, data);
     return error != 0 ? error : netlink_visit_sockets(AF_INET6, 1U << state, visit, data);
+}
+
+static void reset(const struct inet_diag_msg *entry, int *failure)
+{
+    int error = netlink_destroy_socket(entry->idiag_family, entry->id);
+    *failure = error == 0 || error == ENOENT || error == ESTALE ? *failure : error;
 }
 
 /* --- Listeners */
@@ -116,9 +123,7 @@ static void reset_if_client(struct nlmsghdr *item, void *data)
     for (size_t i = 0; i < sweep->children.n; i++) {
         if ((sweep->subscribes[i] || sweep->ports[i] == ntohs(entry->id.idiag_dport)) &&
             !is_from_loopback(entry) && has_socket(sweep->children.pids[i], entry->idiag_inode)) {
-            int error = netlink_destroy_socket(entry->idiag_family, entry->id);
-            bool is_gone = error == 0 || error == ENOENT || error == ESTALE;
-            sweep->error = is_gone ? sweep->error : error;
+            reset(entry, &sweep->error);
         }
     }
 }
@@ -140,4 +145,71 @@ int sockets_reset_clients(pid_t postmaster, const char *own_role)
         }
         sweep.after = sweep.children.pids[n - 1]; /* /proc lists them in ascending order. */
     }
+}
+
+/* --- Silent peers
+ *
+ * The kernel sends no keepalives while data is unacknowledged, and retransmits for a quarter of an hour instead.
+ * TCP_USER_TIMEOUT would shorten that, but also ends a transfer whose receiver has only stopped reading. */
+
+enum {
+    SILENT_MS = 25000,
+    SILENT_ATTEMPTS = 7, /* They take at least as long, even if the connection was idle before. */
+    KEEPALIVE_TIMER = 2,
+};
+
+struct silence {
+    pid_t postmaster, pooler;
+    bool has_listeners;
+    struct listeners listeners;
+    int error;
+};
+
+static bool is_silent(struct nlmsghdr *item)
+{
+    struct inet_diag_msg *entry = NLMSG_DATA(item);
+    if (entry->idiag_timer == KEEPALIVE_TIMER || entry->idiag_retrans < SILENT_ATTEMPTS) {
+        return false;
+    }
+    struct tcp_info info = {0};
+    size_t length = NLMSG_PAYLOAD(item, sizeof *entry);
+    for (struct rtattr *it = (void *)(entry + 1); RTA_OK(it, length); it = RTA_NEXT(it, length)) {
+        if (it->rta_type == INET_DIAG_INFO) {
+            (void)memcpy(&info, RTA_DATA(it), RTA_PAYLOAD(it) < sizeof info ? RTA_PAYLOAD(it) : sizeof info);
+        }
+    }
+    return info.tcpi_last_ack_recv >= SILENT_MS;
+}
+
+static bool has_accepted(const struct listener *listener, const struct inet_diag_msg *entry)
+{
+    const struct barrier_address *address = &listener->address;
+    return listener->port == entry->id.idiag_sport && address->is_ipv6 == (entry->idiag_family == AF_INET6) &&
+           (memcmp(address->bytes, in6addr_any.s6_addr, sizeof address->bytes) == 0 ||
+            memcmp(address->bytes, entry->id.idiag_src, sizeof address->bytes) == 0);
+}
+
+static void reset_if_silent(struct nlmsghdr *item, void *data)
+{
+    struct silence *silence = data;
+    if (!is_silent(item)) {
+        return;
+    }
+    if (!silence->has_listeners) { /* Only now, because a pooler may have thousands of files. */
+        silence->has_listeners = true;
+        (void)sockets_add_listeners(silence->postmaster, &silence->listeners);
+        (void)sockets_add_listeners(silence->pooler, &silence->listeners);
+    }
+    for (unsigned i = 0; i < silence->listeners.n; i++) {
+        if (has_accepted(&silence->listeners.list[i], NLMSG_DATA(item))) {
+            reset(NLMSG_DATA(item), &silence->error);
+        }
+    }
+}
+
+int sockets_reset_silent(pid_t postmaster, pid_t pooler)
+{
+    struct silence silence = {.postmaster = postmaster, .pooler = pooler};
+    int error = visit_sockets(TCP_ESTABLISHED, reset_if_silent, &silence);
+    return error != 0 ? error : silence.error;
 }

@@ -17,11 +17,11 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 
-enum { TICK_MS = 200, WRITING_MS = 10000 };
+enum { TICK_MS = 200, WRITING_MS = 10000, SILENT_EVERY_MS = 4000 };
 
 static struct {
     const struct agent *agent;
-    uv_timer_t timer;
+    uv_timer_t timer, silent_timer;
     struct guard guard;
     struct delay delay;
     uint64_t lsn, written_ms; /* When the server was first seen at that position. */
@@ -115,10 +115,35 @@ static void hang_up(void)
     direct.is_sent = direct.is_closed = false;
 }
 
+/* The caller closes the socket, also after a failure. */
+static bool connect_barrier(int *ret_fd)
+{
+    const struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = BARRIER_SOCKET};
+    *ret_fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    return *ret_fd >= 0 && connect(*ret_fd, (const struct sockaddr *)&address, sizeof address) == 0;
+}
+
+/* The transaction of a dead client keeps its locks, and makes every switchover roll back. */
+static void reset_silent_clients(uv_timer_t *timer)
+{
+    const struct agent_config *config = &direct.agent->config;
+    struct postmaster postmaster;
+    int fd = -1;
+    (void)timer;
+    if (health_is_watching() && connect_barrier(&fd)) {
+        static struct barrier_order order = {.only_silent = true};
+        order.postmaster = postmaster_read(config->data_dir, &postmaster) ? postmaster.pid : 0;
+        order.pooler = pooler_find_process(config);
+        (void)send(fd, &order, sizeof order, MSG_NOSIGNAL);
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
 /* The sample may be from before a restart. A primary becomes a standby only with a new postmaster, which ends the order. */
 static bool call_barrier(void)
 {
-    const struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = BARRIER_SOCKET};
     const char *data = direct.agent->config.data_dir;
     struct postmaster postmaster;
     bool is_listening = postmaster_read(data, &postmaster) && *postmaster.status != '\0';
@@ -130,8 +155,7 @@ static bool call_barrier(void)
         return false;
     }
     direct.order.postmaster = postmaster.pid;
-    direct.fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (direct.fd < 0 || connect(direct.fd, (const struct sockaddr *)&address, sizeof address) != 0) {
+    if (!connect_barrier(&direct.fd)) {
         complain(errno);
         hang_up();
     }
@@ -218,4 +242,6 @@ void direct_start(const struct agent *agent)
     direct.agent = agent;
     (void)uv_timer_init(agent->loop, &direct.timer);
     (void)uv_timer_start(&direct.timer, on_tick, TICK_MS, TICK_MS);
+    (void)uv_timer_init(agent->loop, &direct.silent_timer);
+    (void)uv_timer_start(&direct.silent_timer, reset_silent_clients, SILENT_EVERY_MS, SILENT_EVERY_MS);
 }

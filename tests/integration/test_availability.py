@@ -361,16 +361,21 @@ def test_a_token_is_replaced_although_its_service_ends_just_before_it_is_stopped
 
 @pytest.mark.on_request
 def test_the_locks_of_a_dead_client_are_released(site):
+    """On each route one client dies while idle, one before its answer is sent, and a live one pauses in reading."""
     primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
-    with host.network():
-        connections = [psycopg2.connect(dsn) for dsn in (site.dsn, POOLED_DSN)]
-    for connection in connections:
-        connection.cursor().execute("SELECT pg_advisory_xact_lock_shared(78)")
-    site.lab.isolate(host)
-    wait_for(lambda: primary.value("SELECT pg_try_advisory_xact_lock(78)::int"), "both sessions have ended",
-             timeout=35, every=0.5)
-    for connection in connections:
-        connection.close()
+    routes = (site.dsn, POOLED_DSN)
+    locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 78"
+    readers = [primary.start(f"psql -X '{dsn}' -c \"COPY (SELECT repeat('x', 999) FROM generate_series(1, 30000))"
+                             ' TO STDOUT" | (sleep 40; wc -l)') for dsn in routes]
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as threads:
+        with host.network():
+            cursors = [stack.enter_context(contextlib.closing(psycopg2.connect(dsn))).cursor() for dsn in 2 * routes]
+        for cursor, seconds in zip(cursors, (0, 0, 3, 3)):
+            threads.submit(cursor.execute, f"SELECT pg_advisory_xact_lock_shared(78), pg_sleep({seconds})")
+        wait_for(lambda: primary.value(locks) == 4, "all have the lock")
+        site.lab.isolate(host)
+        wait_for(lambda: primary.value(locks) == 0, "their sessions have ended", timeout=40, every=0.5)
+    assert [reader.communicate()[0].strip() for reader in readers] == ["30000"] * 2
 
 
 @pytest.mark.on_request
