@@ -274,7 +274,9 @@ def test_without_a_quorum_the_answer_is_no(site):
     for member in others:
         member.kill()
     try:
-        site.wait_not_ready("no quorum")
+        wait_for(lambda: site.group.run("status").returncode == 4, "no controller leads", every=0.2)
+        answer = site.group.cli("status", "main", expect=4)["failover_ready"]
+        assert not answer["ready"] and "no quorum" in answer["reason"]
     finally:
         for member in others:
             member.start()
