@@ -59,7 +59,8 @@ def test_strangers_hold_no_port(lab):
         slow = []
         for port, capacity in CAPACITIES.items():
             earlier = connect(balancer, port)
-            crowd = [connect(stranger, port, text=RECORD) for _ in range(capacity + 8)]
+            start = b"GET /" if port == HEALTH else RECORD  # That port has no TLS, and refuses a handshake at once.
+            crowd = [connect(stranger, port, text=start) for _ in range(capacity + 8)]
             wait_for(lambda these=crowd: not any(map(is_open, these[:8])), f"the oldest have given way on {port}")
             assert is_open(earlier) and is_open(crowd[-1]), port
             slow += crowd
