@@ -56,8 +56,9 @@ def test_replaced_passwords_stay_replaced(db1):
 
     db1.sql(rotated)
     wait_locked_out(db1, False)
-    db1.sql("COMMENT ON ROLE pgregent_replicator IS NULL")  # Its return shows that the agent has looked again.
+    db1.sql("COMMENT ON ROLE pgregent_replicator IS NULL")
     wait_for(lambda: db1.value(GENERATION) == comment, "the agent has its comment back", every=0.3)
+    time.sleep(4)  # It looks once a second, and goes back only to a state that it has seen twice. Nothing shows that.
     restore_another_cluster(db1, "Q")
     wait_for(lambda: db1.value(ROLES) == rotated, "the agent has undone the restore", every=0.3)
 
