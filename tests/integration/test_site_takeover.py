@@ -9,7 +9,7 @@ import yaml
 from lab.controllers import BUILD
 from lab.guides import adapt, blocks, check_output, outputs
 from lab.hosts import Lab, wait_for
-from lab.installation import TOKEN, Installation
+from lab.installation import PAGE, TOKEN, Installation
 from lab.writer import check
 
 HOSTS = {"db1": "", "db2": "", "db3": "", "db4": "--no-controller"}
@@ -97,7 +97,8 @@ def test_the_west_takes_over_twice_and_loses_nothing():
     with Lab() as lab:
         east = lab.add_site("east", "db1", "db2", "app-east")
         lab.add_site("west", "db3", "db4", "app-west")
-        installation = Installation(lab, hosts=HOSTS)
+        page = PAGE.replace("init --clients ", "init --clients 10.1.3.0/24,10.2.3.0/24,")
+        installation = Installation(lab, hosts=HOSTS, page=page)
         db1, db2, db3, db4 = installation.machines
         shutil.copy(BUILD / "cli/pgregent", db3.path("/usr/bin/pgregent"))  # It has failpoints.
         assert protect(installation, db1) is db1
