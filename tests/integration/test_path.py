@@ -213,5 +213,6 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
     db3.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename IN ('app', 'pgregent_probe')")
     with pytest.raises(psycopg2.OperationalError):
         ask(site.application, POOLED_DSN, "SELECT 1")
-    wait_for(lambda: db1.status()["path"]["state"] == "broken", "a broken path", every=0.5)
-    assert db1.run("pgregent status").startswith("main: NOT accepting writes: ")
+    wait_for(lambda: {it["state"] for it in db1.status()["path"]["frontends"]} == {"untestable"},
+             "the poolers refuse the probe", every=0.5)
+    assert "pg_hba.conf rejects" in db1.run("pgregent status")
