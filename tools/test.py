@@ -125,8 +125,9 @@ def summarize(counts: dict[str, Count], repeat: str) -> Count:
 
 def main() -> int:
     arguments = parse_arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    signal.signal(signal.SIGHUP, signal.default_int_handler)
+    # A shell's background job ignores SIGINT, and the programs under test would inherit that.
+    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, signal.default_int_handler)
     LOGS.mkdir(parents=True, exist_ok=True)
     print(f"Each job prints a line when it ends. Its output is in {LOGS.relative_to(ROOT)} meanwhile.", flush=True)
     schedule = Schedule()
