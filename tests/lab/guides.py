@@ -12,7 +12,8 @@ from lab.controllers import ROOT
 FENCED = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 INDENTED = re.compile(r"(?<=\n\n)(?: {4}.*\n)+")
 # What differs from run to run: "...", and a word with a digit in it, such as a time, an LSN or a size. Not a host.
-VARYING = re.compile(r"\.\.\.|(?<![\w./:-])(?!db\d\b)[\w./:+-]*\d(?:[\w./:+-]*\w)?(?: ?(?:ms|s|min|[kMG]i?B|B)\b)?")
+VARYING = re.compile(r"\.\.\.|(?<![\w./:-])(?!db\d\b)[\w./:+-]*\d(?:[\w./:+-]*\w)?"
+                     r"(?: ?(?:ms|s|min|[kMG]i?B|B|commits?)\b)?")
 
 
 def sections(page):
