@@ -13,7 +13,7 @@ PAGE = ROOT / "docs/internals/verification.md"
 BEGIN, END = "<!-- ./dev jepsen totals -->\n", "<!-- end of totals -->\n"
 # Git pathspecs.
 PRODUCT = ("agent", "base", "cli", "cluster", "controller", "health", "hooks", "packaging", "raftlog", "setup", "yaml",
-           "meson.build", ":!*.md")
+           "vip", "meson.build", ":!*.md")
 REASON_WIDTH = 160
 FAMILIES = {  # By how a fault's name begins; the first that fits.
     "power cuts": "D1[a-d]?$", "disks that fail": "D[2-6]", "files damaged": "D", "processes and hosts": "P", "clocks": "K",
