@@ -51,7 +51,7 @@ def test_drift_is_named_and_bars_nothing(lab, servers):
 
     pg1.configure(work_mem="64MB", statement_timeout="1h", shared_buffers="24MB", TimeZone="Europe/Berlin")
     edit(pg1, "pg_hba.conf", before=f"{REJECT}\n", after=(
-        f"host all staff all ldap ldapserver=localhost ldapbasedn=x ldapbinddn=y ldapbindpasswd={SECRET}\n"))
+        f"host all staff all radius radiusservers=127.0.0.1 radiussecrets={SECRET}\n"))
     edit(pg1, "pg_ident.conf", after='staff "ann b" app\n')
     edit(pg1, "postgresql.conf", after=f"app.pin = '{SECRET}'\n")
     edit(pg3, "postgresql.conf",
