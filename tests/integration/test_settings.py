@@ -244,7 +244,7 @@ def find_leader(machine):
 
 def lead_with(site, failpoint):
     """Returns the machine of a leader that will crash at @failpoint, once."""
-    site.wait_healthy(can_fail_over=True)
+    site.allow_sanitized_leader()
     leader = find_leader(site.machines[0])
     machine = next(machine for machine in site.machines if machine.name != leader)
     machine.path("/usr/sbin/pgregentd").unlink()

@@ -191,6 +191,7 @@ class BackedUp(Installation):
 
     def use_failpoints(self):
         """Replaces the package's daemons by those of PGREGENT_BUILD, from their next start on."""
+        self.allow_sanitized_leader()
         for machine in self.machines:
             for unit, source in PROGRAMS.items():
                 machine.path(f"/usr/sbin/{unit}").unlink()

@@ -28,6 +28,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 BUILD = pathlib.Path(os.environ.get("PGREGENT_BUILD", ROOT / "build")).resolve()
 PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
 SANITIZERS = node_agents.SANITIZERS
+SANITIZED_RAFT = {"raft": {"election_timeout": "2s"}}  # See has_sanitizers().
 CLUSTER = "main"
 # A controller whose disk fails has to end (docs/lost-controllers.md), and says so last.
 DISK_FAILED = r" raft\.disk_failed | daemon\.refused .*(No space left on device|Input/output error)"
@@ -184,7 +185,7 @@ class Controllers:
             self.start_agents(*agents)
         members = [{"name": name, "peer": f"{host.address}:{PEER_PORT}", "api": f"{host.address}:{API_PORT}"}
                    for name, host in zip(self.names, hosts)]
-        raft = {"raft": {"election_timeout": "2s"}} if has_sanitizers() else {}
+        raft = SANITIZED_RAFT if has_sanitizers() else {}
         self.members = [Controller(host, {
             "name": member["name"], "data_dir": str(host.storage / "record"),
             "peer": {"listen": member["peer"]}, "api": {"listen": member["api"]}, "controllers": members,

@@ -24,10 +24,11 @@ import subprocess
 import warnings
 
 import psycopg2
+import yaml
 
 from lab import packages, postgres, stock
 from lab.client import Client
-from lab.controllers import ROOT
+from lab.controllers import ROOT, SANITIZED_RAFT
 from lab.hosts import Lab
 from lab.machines import Machine, find_primary
 from lab.waits import NotYet, wait_for
@@ -232,6 +233,14 @@ class Installation:
             return primary
 
         return wait_for(find, "a healthy installation", timeout, every=0.5)
+
+    def allow_sanitized_leader(self):
+        """Otherwise the others replace that slow leader on a busy machine, and it never meets its failpoint."""
+        for machine in self.machines:
+            if "raft" not in yaml.safe_load(machine.run("cat /etc/pgregent/pgregent.yaml")):
+                machine.run("cat >>/etc/pgregent/pgregent.yaml; systemctl restart pgregentd",
+                            typed=yaml.safe_dump(SANITIZED_RAFT))
+        self.wait_healthy(can_fail_over=True)
 
     def make_primary(self, machine):
         """By an operator's switchover, unless it is the primary."""
