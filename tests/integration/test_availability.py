@@ -410,15 +410,25 @@ def test_a_replaced_pg_hba_conf_is_no_outage_and_gets_its_lines_back(lab):
 
 
 @pytest.mark.on_request
-def test_a_locale_that_a_node_lacks_is_named(lab):
+def test_a_node_that_lacks_a_locale_is_named_and_not_promoted(lab):
     site = Installation(lab)
-    db1 = site.machines[0]
-    db1.run("cp -r /usr/lib/locale/C.utf8 /usr/lib/locale/xx_XX.utf8")
+    db1, db2, db3 = site.machines
+    for machine in db1, db3:
+        machine.run("cp -r /usr/lib/locale/C.utf8 /usr/lib/locale/xx_XX.utf8")
     db1.sql("CREATE DATABASE shop TEMPLATE template0 LOCALE 'xx_XX.utf8'")
     site.wait_caught_up()
     lines = [line for line in db1.run("pgregent check").splitlines() if "xx_XX.utf8" in line]
-    assert [name for name in ("db1", "db2", "db3") if name in " ".join(lines)] == ["db2", "db3"], lines
-    wait_problem(db1, "xx_XX.utf8")
+    assert [name for name in ("db1", "db2", "db3") if name in " ".join(lines)] == ["db2"], lines
+    wait_for(lambda: "xx_XX.utf8" in db1.status()["failover_ready"]["reason"], "status names it", every=0.5)
+    assert "xx_XX.utf8" in db1.run("pgregent switchover --to db2", expect=3)
+    with site.without_power(db1):
+        assert wait_for(lambda: {db3.status()["primary"]} - {"db1", None}, "a failover", every=0.5) == {"db3"}
+        assert db3.value("SELECT 1", dbname="shop") == 1
+
+    site.wait_healthy()
+    db3.sql("UPDATE pg_database SET datcollate = 'nowhere', datctype = 'nowhere' WHERE datname = 'shop'")
+    site.wait_caught_up()
+    site.make_primary(db2)  # It is no worse than the primary now.
 
 
 @pytest.mark.on_request

@@ -340,12 +340,9 @@ static void run_locales(struct action *action, int step)
     }
     if (step == FAILED && strcmp(action->error.sqlstate, "22023") == 0) {
         const char *name = strrchr(action->error.message, ':');
-        finding_set_fix(
-            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "locale_missing"),
-                        action->command.node,
-                        "its host lacks a locale, so it refuses logins to the databases that use it%.100s",
-                        name == NULL ? "" : name),
-            "Generate the locale there, and restart PostgreSQL.");
+        struct facts *facts = facts_of(action);
+        (void)snprintf(facts->missing_locale, sizeof facts->missing_locale, "%.100s",
+                       name == NULL ? action->error.message : name + strspn(name, ": "));
     } else if (step == FAILED) {
         action_fail_again(action);
         return;
