@@ -155,7 +155,9 @@ int sockets_reset_clients(pid_t postmaster, const char *own_role)
 enum {
     SILENT_MS = 25000,
     SILENT_ATTEMPTS = 7, /* They take at least as long, even if the connection was idle before. */
+    SILENT_PROBES = 3,   /* Of a closed window. The longer it has been closed, the further apart they are. */
     KEEPALIVE_TIMER = 2,
+    WINDOW_TIMER = 4,
 };
 
 struct silence {
@@ -168,7 +170,8 @@ struct silence {
 static bool is_silent(struct nlmsghdr *item)
 {
     struct inet_diag_msg *entry = NLMSG_DATA(item);
-    if (entry->idiag_timer == KEEPALIVE_TIMER || entry->idiag_retrans < SILENT_ATTEMPTS) {
+    const unsigned attempts = entry->idiag_timer == WINDOW_TIMER ? SILENT_PROBES : SILENT_ATTEMPTS;
+    if (entry->idiag_timer == KEEPALIVE_TIMER || entry->idiag_retrans < attempts) {
         return false;
     }
     struct tcp_info info = {0};

@@ -361,20 +361,27 @@ def test_a_token_is_replaced_although_its_service_ends_just_before_it_is_stopped
 
 @pytest.mark.on_request
 def test_the_locks_of_a_dead_client_are_released(site):
-    """On each route one client dies while idle, one before its answer is sent, and a live one pauses in reading."""
+    """On each route one client dies while idle, one before its answer is sent, and one after it has stopped reading.
+    A live one pauses in reading."""
     primary, host = site.wait_healthy(), site.lab.host("doomed", "10.0.3.2")
     routes = (site.dsn, POOLED_DSN)
     locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 78"
-    readers = [primary.start(f"psql -X '{dsn}' -c \"COPY (SELECT repeat('x', 999) FROM generate_series(1, 30000))"
-                             ' TO STDOUT" | (sleep 40; wc -l)') for dsn in routes]
+    copy = "COPY (SELECT repeat(chr(120), 999) FROM generate_series(1, 30000)) TO STDOUT"
+    readers = [primary.start(f"psql -X '{dsn}' -c '{copy}' | (sleep 40; wc -l)") for dsn in routes]
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as threads:
         with host.network():
             cursors = [stack.enter_context(contextlib.closing(psycopg2.connect(dsn))).cursor() for dsn in 2 * routes]
+        for dsn in routes:
+            host.start(["sh", "-c", f"psql -X '{dsn}' -c BEGIN -c 'SELECT pg_advisory_xact_lock_shared(78)'"
+                        f" -c '{copy}' | sleep infinity"], log="reader")
+        wait_for(lambda: len(re.findall(r"backoff:[2-9]", "".join(
+            machine.run(f"ss -ti dst {host.address}") for machine in site.machines))) == 2, "both windows are closed")
         for cursor, seconds in zip(cursors, (0, 0, 3, 3)):
             threads.submit(cursor.execute, f"SELECT pg_advisory_xact_lock_shared(78), pg_sleep({seconds})")
-        wait_for(lambda: primary.value(locks) == 4, "all have the lock")
+        wait_for(lambda: primary.value(locks) == 6, "all have the lock")
         site.lab.isolate(host)
         wait_for(lambda: primary.value(locks) == 0, "their sessions have ended", timeout=40, every=0.5)
+    host.kill()
     assert [reader.communicate()[0].strip() for reader in readers] == ["30000"] * 2
 
 
