@@ -358,6 +358,8 @@ void run_forward(struct action *action, int step)
                 first_rule > action->notes->stamp.rule_number ? first_rule : action->notes->stamp.rule_number;
             (void)snprintf(name, sizeof name, "%s_forward", action->spec->name);
             want_following(action, action->command.upstream, name, "");
+            /* The cluster has no primary meanwhile, so replay must not wait for a query. */
+            want(action, SETTING_MAX_STANDBY_STREAMING_DELAY, "0");
             action_call(action, run_configure, LOOK);
         } else {
             action_return(action);

@@ -1,4 +1,5 @@
 """A candidate fetches what it lacks, and is promoted (R5, R7, R9)."""
+import contextlib
 import os
 import pathlib
 import signal
@@ -107,6 +108,26 @@ def test_r5_forward_fetches_what_another_standby_has_more(servers):
         assert leader.do("forward", PG3, upstream=PG1, position={"timeline": 9, "lsn": "F/0"})["position"] == best
     assert pg3.value("SELECT count(*) FROM pg_class WHERE relname = 't'") == 1
     assert pg3.value(STREAMING) == 0
+
+
+@pytest.mark.parametrize("user", ["app", "postgres"])
+def test_r5_forward_does_not_wait_for_a_query_that_blocks_replay(servers, user):
+    pg1, _, pg3 = servers
+    pg1.sql("CREATE TABLE t (); GRANT SELECT ON t TO app")
+    wait_for(lambda: pg3.value("SELECT to_regclass('t')"), "the table is there")
+    with open(pg3.data / "postgresql.conf", "a", encoding="utf-8") as file:
+        file.write("max_standby_streaming_delay = 1h\n")
+    with (Leader(servers) as leader, contextlib.closing(pg3.connect(user=user)) as reader,
+          contextlib.closing(pg3.connect(user=user)) as bystander):
+        reader.cursor().execute("BEGIN; TABLE t")
+        bystander.cursor().execute("BEGIN; SELECT 1")
+        leader.freeze(PG3)
+        pg1.sql("TRUNCATE t")
+        best = leader.freeze(PG2)[0]
+        assert leader.do("forward", PG3, upstream=PG2, position=best)["position"] == best
+        bystander.cursor().execute("SELECT 1")
+        leader.do("follow", PG3, upstream=PG1)
+        wait_for(lambda: pg3.value("SHOW max_standby_streaming_delay") == "1h", "the operator's value is back")
 
 
 @pytest.mark.parametrize("is_forced", [False, True])
