@@ -48,6 +48,11 @@ void run_set_free(struct action *action, int step)
     case ENDED:
     case LEAVING:
         pids = action_text(action, 0, 0);
+        if (pids[0] != '\0' && step == ENDED) {
+            log_warning("freeze.sessions_ended",
+                        "cluster=%s node=%s pids=\"%.200s\" msg=\"ended sessions that blocked replay on %s\"",
+                        action->record.settings.cluster, action->spec->name, pids, action->spec->name);
+        }
         if (pids[0] != '\0') {
             action_ask(action, session, LEAVING,
                        "SELECT (SELECT array_agg(pid) FROM pg_stat_activity WHERE pid = ANY ('%s')),"
