@@ -1,8 +1,10 @@
 """`durability.site: other` with two servers in each of two sites: the local standby, a restart, and both policies."""
 import contextlib
+import time
 
 import pytest
 
+from lab import postgres
 from lab.cluster import SETTINGS, Cluster
 from lab.controllers import CLUSTER
 from lab.hosts import Lab, wait_for
@@ -45,6 +47,20 @@ def test_local_standby_fetches_what_it_lacks_and_a_restart_does_not_wait_for_it(
     assert pg3.value("SELECT pg_postmaster_start_time()") > started
     sites.judge()
     assert not any("replication.degraded" in member.log for member in sites.group)
+
+
+@pytest.mark.on_request
+def test_a_query_on_the_local_standby_does_not_move_the_primary_to_another_site(sites):
+    pg1, pg2, _, _ = sites.servers
+    pg1.sql("CREATE TABLE t AS SELECT 1 AS id; GRANT SELECT ON t TO app")
+    wait_for(lambda: pg2.value("SELECT to_regclass('t')"), "the table is there")
+    with contextlib.closing(postgres.hold_up_replay("relation", pg2, pg1)):
+        time.sleep(6)  # The length of the fault: a synchronous standby would be impaired by now.
+        pg1.kill()
+        assert sites.wait_successor(pg1) is pg2
+    assert any("freeze.sessions_ended" in member.log for member in sites.group)
+    sites.wait_whole()
+    sites.judge()
 
 
 @pytest.mark.on_request

@@ -22,6 +22,7 @@ struct standby {
     const char *failure;
     struct fitness fitness;
     bool is_needed; /* It stays synchronous. */
+    bool is_local;
     unsigned n_turns;
 };
 
@@ -31,7 +32,9 @@ static void pass(struct standby *it, uint64_t ms, uint64_t receive_rate, uint64_
 {
     for (const uint64_t end_ms = it->now_ms + ms; it->now_ms < end_ms;) {
         struct evidence evidence = {.failure = it->failure,
-                                    .is_synchronous = it->is_needed || !it->fitness.is_impaired};
+                                    .is_synchronous =
+                                        !it->is_local && (it->is_needed || !it->fitness.is_impaired),
+                                    .is_local = it->is_local};
         const bool was_impaired = it->fitness.is_impaired;
         uint64_t *replayed = &it->seen.position.lsn;
         it->now_ms += PROBE_MS;
@@ -144,6 +147,20 @@ static void test_standby_that_lags_every_minute_ends_up_staying_out(void **state
     assert_false(it.fitness.is_impaired);
 }
 
+static void test_query_impairs_a_local_standby_only_by_its_backlog(void **state)
+{
+    (void)state;
+    struct standby it = {.is_local = true};
+    pass(&it, 30000, MB, 0, "RecoveryConflictSnapshot");
+    assert_int_equal(it.n_turns, 0);
+    pass(&it, 10000, 50 * MB, 0, "RecoveryConflictSnapshot");
+    assert_true(it.fitness.is_impaired);
+    pass(&it, PROBE_MS, 100, 2000 * MB, "");
+    assert_false(it.fitness.is_impaired);
+    pass(&it, 8000, 100, 0, "RecoveryPause");
+    assert_true(it.fitness.is_impaired);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -155,6 +172,7 @@ int main(void)
         cmocka_unit_test(test_only_a_standstill_that_no_freeze_ends_bars_a_freeze),
         cmocka_unit_test(test_failure_counts_at_once_and_the_return_waits),
         cmocka_unit_test(test_standby_that_lags_every_minute_ends_up_staying_out),
+        cmocka_unit_test(test_query_impairs_a_local_standby_only_by_its_backlog),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,10 +30,13 @@ void judge_standby(struct judge *judge, const struct evidence *evidence, uint64_
 {
     const struct replay_outlook *replay = &evidence->replay;
     const bool cannot_freeze = evidence->failure != NULL || replay->state == REPLAY_STALLED;
-    const bool is_bad = cannot_freeze || replay->state == REPLAY_HELD ||
-                        replay->ms > (judge->is_impaired ? SOUND_MS : FREEZE_QUICK_MS);
-    if (judge->is_impaired && !is_bad && evidence->is_synchronous) {
-        /* Commits could not do without it, so the set has not changed, and a probation would only change it now. */
+    /* A freeze soon ends a session, which costs less than moving the primary to another site. */
+    const bool is_held = replay->state == REPLAY_HELD && !(evidence->is_local && replay->is_held_by_session);
+    const bool is_bad =
+        cannot_freeze || is_held || replay->ms > (judge->is_impaired ? SOUND_MS : FREEZE_QUICK_MS);
+    const bool would_join_set = !evidence->is_synchronous && !evidence->is_local;
+    if (judge->is_impaired && !is_bad && !would_join_set) {
+        /* A probation only serves to keep the synchronous set from flapping. */
         judge->is_impaired = false;
     }
     if (is_bad == judge->is_impaired) {
@@ -42,7 +45,7 @@ void judge_standby(struct judge *judge, const struct evidence *evidence, uint64_
         judge->turning_since_ms = now_ms;
     }
     /* A failure was confirmed by whoever found it, and nothing is gained by letting a slow standby in first. */
-    const bool is_urgent = evidence->failure != NULL || !evidence->is_synchronous;
+    const bool is_urgent = evidence->failure != NULL || would_join_set;
     const uint64_t patience_ms = judge->is_impaired ? judge->probation_ms : is_urgent ? 0 : CONFIRM_MS;
     if (is_bad != judge->is_impaired && now_ms - judge->turning_since_ms >= patience_ms) {
         turn(judge, now_ms);

@@ -11,6 +11,7 @@ struct evidence {
     const char *failure; /* Why a freeze would fail, whatever replay does; NULL: no reason is known. */
     bool cannot_lead;
     bool is_synchronous;
+    bool is_local; /* In the primary's site, while commits wait only for other sites. */
 };
 
 /* All zero for a standby without a past. */

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/memory.h"
 #include "cluster/reasons.h"
+#include "controller/core/sites.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/fitness/judge.h"
@@ -98,6 +99,12 @@ static bool is_same(const struct fitness *a, const struct fitness *b)
            strcmp(a->obstacle, b->obstacle) == 0;
 }
 
+static bool is_local(const struct record *record, uint32_t node)
+{
+    return (record_sync_pool(record, record->primary) & NODE_BIT(node)) == 0 &&
+           !record_is_degraded(record, record_newest_rule(record));
+}
+
 static void judge_node(const struct reconciler_host *host, const struct core *core, uint32_t node,
                        const struct node_status *status, struct standby *standby, struct fitness *ret_fitness)
 {
@@ -108,7 +115,8 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
         .replay = standby->replay,
         .failure = find_failure(host, core, node, &status->latest->observation, text),
         .cannot_lead = host->find_problem(host->data, core, node, EFFECT_NO_FAILOVER_TO) != NULL,
-        .is_synchronous = status->synchronous};
+        .is_synchronous = status->synchronous,
+        .is_local = is_local(&core->record, node)};
     judge_standby(&standby->judge, &evidence, core->now_ms, ret_fitness);
     if (core->leads && ret_fitness->is_impaired && !was_impaired) {
         log_warning("node.impaired",

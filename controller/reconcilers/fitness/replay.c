@@ -15,26 +15,28 @@ enum {
     HELD_BYTES_PER_MS = 32 * MB / 1000,
 };
 
-/* Wait events of the startup process that a freeze ends, besides a pause. */
+/* Wait events of the startup process that a freeze ends. */
 static const struct hold {
     const char *prefix, *text;
+    bool is_session;
 } holds[] = {
-    {"RecoveryApplyDelay", "is delayed by recovery_min_apply_delay"},
-    {"RecoveryConflict", "waits for a query"},
-    {"BufferPin", "waits for a query"},
-    {"relation", "waits for a session's lock"},
-    {"RestoreCommand", "waits for restore_command"},
+    {"RecoveryPause", "is paused", false},
+    {"RecoveryApplyDelay", "is delayed by recovery_min_apply_delay", false},
+    {"RecoveryConflict", "waits for a query", true},
+    {"BufferPin", "waits for a query", true},
+    {"relation", "waits for a session's lock", true},
+    {"RestoreCommand", "waits for restore_command", false},
 };
 
 /* A process that is stopped or starved still shows its last wait event, here and below. */
-static const char *find_hold(const struct observation *seen)
+static const struct hold *find_hold(const struct observation *seen)
 {
-    if (strcmp(seen->replay_wait, "RecoveryPause") == 0) {
-        return seen->replay_paused ? "is paused" : NULL;
+    if (strcmp(seen->replay_wait, "RecoveryPause") == 0 && !seen->replay_paused) {
+        return NULL;
     }
     for (size_t i = 0; i < sizeof holds / sizeof holds[0]; i++) {
         if (strncmp(seen->replay_wait, holds[i].prefix, strlen(holds[i].prefix)) == 0) {
-            return holds[i].text;
+            return &holds[i];
         }
     }
     return NULL;
@@ -87,13 +89,14 @@ void replay_measure(struct replay_meter *meter, const struct observation *seen, 
     }
     const uint64_t backlog = now.received > now.replayed ? now.received - now.replayed : 0;
     const uint64_t unit = backlog < 10 * MB ? 1024 : MB, still_ms = at_ms - meter->moved_ms;
-    const char *hold = find_hold(seen);
+    const struct hold *hold = find_hold(seen);
     char *text = ret_outlook->obstacle, size[UNITS_TEXT_SIZE];
     (void)size_format((backlog + unit - 1) / unit * unit, size, sizeof size);
     if (hold != NULL && (still_ms >= BEHIND_MS || seen->apply_delay_ms != 0)) {
         ret_outlook->state = REPLAY_HELD;
+        ret_outlook->is_held_by_session = hold->is_session;
         ret_outlook->ms = backlog / HELD_BYTES_PER_MS;
-        (void)snprintf(text, TEXT_SIZE, "its replay %s, with %s of WAL to go", hold, size);
+        (void)snprintf(text, TEXT_SIZE, "its replay %s, with %s of WAL to go", hold->text, size);
     } else if (still_ms >= STALLED_MS) {
         meter->is_stalled = true;
         ret_outlook->state = REPLAY_STALLED;

@@ -27,6 +27,7 @@ enum replay_state {
 
 struct replay_outlook {
     enum replay_state state;
+    bool is_held_by_session;
     uint64_t ms;
     char obstacle[TEXT_SIZE]; /* Empty if it keeps up. */
 };
