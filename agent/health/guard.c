@@ -152,9 +152,10 @@ static enum guard_state weigh(const struct routing *routing, const struct guard_
         return GUARD_CUT_OFF;
     }
     if (guard_is_misrouted(routing, facts->route, now_ms)) {
-        *ret_patience_ms = facts->is_hook_running   ? HOOK_MS
-                           : facts->holds_no_client ? HOOK_START_MS
-                                                    : MISROUTED_MS;
+        *ret_patience_ms = facts->is_hook_running       ? HOOK_MS
+                           : !facts->holds_no_client    ? MISROUTED_MS
+                           : facts->has_lost_controller ? 0
+                                                        : HOOK_START_MS;
         (void)text_format(ret_reason, GUARD_REASON_SIZE, "it leads to %s, but the primary is %s", target.name,
                           find_primary(routing, now_ms));
         return GUARD_MISROUTED;

@@ -29,6 +29,7 @@ struct guard_facts {
     const char *route;   /* "HOST PORT" of the write pools; "" if unknown. */
     bool is_unreachable; /* The last attempt to connect there failed. */
     bool is_hook_running;
+    bool has_lost_controller; /* That of this host, which would run the hook. */
     bool holds_no_client; /* It is known not to be paused, so its clients fail while it waits for the hook. */
     uint64_t awake_ms;    /* When the agent started, or last came out of a stall. */
 };

@@ -247,6 +247,7 @@ static void on_tick(uv_timer_t *timer)
     const struct guard_facts facts = {.route = route,
                                       .is_unreachable = pooler.reach.has_failed,
                                       .is_hook_running = is_misrouted && is_hook_running(),
+                                      .has_lost_controller = steering_has_lost_controller(),
                                       .holds_no_client = *pooler.loaded != '\0' && !pooler.is_paused,
                                       .awake_ms = health_awake_ms()};
     bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening ||

@@ -1,7 +1,9 @@
 #define _GNU_SOURCE /* struct ucred */
 #include "agent/pooler/steering.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -28,6 +30,7 @@ enum {
     SCRIPT_MS = 1000,
     COPY_MS = 5000, /* Longer than a reload may take. */
     BIND_EVERY_MS = 1000,
+    LOSS_MS = 5000, /* By then another controller may be running, with a hook that never asks the agent. */
 };
 
 enum event { CHECK, PREPARE, HOLD, PAUSE, SWITCH, RESUME, REPLICAS, EVENTS_NR };
@@ -52,6 +55,8 @@ static struct {
     bool has_port;
     char routes[PATH_SIZE_MAX]; /* That the port is named after. */
     uint64_t bind_ms, tested_ms;
+    pid_t controller;       /* Of the last request; 0: unknown, or it has ended. */
+    uint64_t lost_until_ms; /* Its end counts until then. */
     struct request *requests, *current;
     /* Of the current request. */
     uv_work_t work;
@@ -629,7 +634,8 @@ static void on_connection(uv_stream_t *port, int status)
         last = &(*last)->next;
     }
     *last = request;
-    request->controller = peer.pid;
+    request->controller = steering.controller = peer.pid;
+    steering.lost_until_ms = 0;
     request->begun_ms = clock_now_ms();
     (void)uv_read_start((uv_stream_t *)&request->pipe, on_allocate, on_read);
 }
@@ -673,6 +679,10 @@ void steering_tick(const struct agent *agent)
     for (const struct request *request = steering.requests; request != NULL; request = request->next) {
         tell(request, json_object());
     }
+    if (steering.controller > 0 && kill(steering.controller, 0) != 0 && errno == ESRCH) {
+        steering.controller = 0;
+        steering.lost_until_ms = clock_now_ms() + LOSS_MS;
+    }
     if (steering.is_pausing) {
         watch_pausing(steering.current);
     }
@@ -685,4 +695,9 @@ void steering_tick(const struct agent *agent)
 bool steering_is_busy(void)
 {
     return steering.current != NULL && steering.update.writes;
+}
+
+bool steering_has_lost_controller(void)
+{
+    return clock_now_ms() < steering.lost_until_ms;
 }

@@ -14,4 +14,7 @@ void steering_tick(const struct agent *agent);
 /* Whether it is changing the routes. */
 bool steering_is_busy(void);
 
+/* Whether the controller that sent the last event has just ended. */
+bool steering_has_lost_controller(void);
+
 #endif

@@ -140,6 +140,16 @@ static void test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start(
     assert_int_equal(after(300), GUARD_MISROUTED);
 }
 
+static void test_no_hook_is_awaited_from_a_dead_controller(void **state)
+{
+    (void)state;
+    facts.holds_no_client = facts.has_lost_controller = true;
+    assert_int_equal(after(3000), GUARD_OPEN);
+    lose_standbys();
+    leader = LEADER("pg2", 6);
+    assert_int_equal(after(200), GUARD_MISROUTED);
+}
+
 static const char *find_replaced(struct departure *departure, const char *route, uint64_t ms)
 {
     (void)after(ms);
@@ -551,6 +561,7 @@ int main(void)
         cmocka_unit_test_setup(test_the_new_primarys_agent_is_evidence_enough, as_primary),
         cmocka_unit_test_setup(test_the_hook_gets_its_turn_however_long_the_new_primary_takes_to_settle,
                                as_primary),
+        cmocka_unit_test_setup(test_no_hook_is_awaited_from_a_dead_controller, as_primary),
         cmocka_unit_test_setup(test_a_running_hook_gets_more_time, as_standby),
         cmocka_unit_test_setup(test_an_isolated_primary_closes_within_five_seconds_and_opens_again,
                                as_primary),
