@@ -22,7 +22,7 @@ static void test_r11_a_standby_leaves_the_list_before_it_is_cloned(void **state)
     w = new_world();
     w->stuck = COMMAND_INSTALL;
     ask(w, REQUEST_RECLONE, "pg2", false);
-    pass(w, 3000);
+    pass(w, 6000); /* Longer than the wait of the next test. */
     assert_int_equal(w->ran[COMMAND_REJOIN], 0);
 }
 
