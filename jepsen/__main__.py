@@ -90,8 +90,8 @@ def main():
     command.add_argument("--level", choices=append.LEVELS, default="strong-snapshot-isolation",
                          help="for transactions on lists; default: %(default)s")
     command.set_defaults(run=check)
-    command = commands.add_parser("totals", help="add the ledger up, also in docs/internals/verification.md")
-    command.set_defaults(run=lambda _: print(totals.write(campaigns.read_ledger())))
+    command = commands.add_parser("totals", help="add the ledger up")
+    command.set_defaults(run=lambda _: print(totals.describe(campaigns.read_ledger())))
     command = commands.add_parser("nightly", help="all campaigns, each as long as the others")
     command.add_argument("--minutes", type=float, default=60, help="begin runs for so long; default: %(default)s")
     command.add_argument("--production", action="store_true", help=PRODUCTION_HELP)

@@ -1,5 +1,4 @@
-"""The results section of docs/internals/verification.md, computed from the ledger. It details every run, and says
-how many of them tested the current code."""
+"""Adds up the ledger by campaign, and says how many of its runs tested the current code."""
 import collections
 import functools
 import re
@@ -9,8 +8,6 @@ import textwrap
 from jepsen import ROOT
 from jepsen.campaigns import CAMPAIGNS
 
-PAGE = ROOT / "docs/internals/verification.md"
-BEGIN, END = "<!-- ./dev jepsen totals -->\n", "<!-- end of totals -->\n"
 # Git pathspecs.
 PRODUCT = ("agent", "base", "cli", "cluster", "controller", "health", "hooks", "packaging", "raftlog", "setup", "yaml",
            "vip", "meson.build", ":!*.md")
@@ -122,11 +119,3 @@ def describe(ledger):
     if controls:
         parts.append(paragraph(f"Control runs, which must be invalid: {verdicts(controls)}."))
     return "\n".join(parts)
-
-
-def write(ledger):
-    """Into the page; returns it."""
-    text = describe(ledger)
-    before, rest = PAGE.read_text(encoding="utf-8").split(BEGIN)
-    PAGE.write_text(f"{before}{BEGIN}\n{text}\n{END}{rest.split(END)[1]}", encoding="utf-8")
-    return text
