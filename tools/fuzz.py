@@ -6,6 +6,7 @@ tests/fuzz/campaign.json says for how long each target was searched since the co
 """
 import argparse
 import concurrent.futures
+import fcntl
 import functools
 import hashlib
 import json
@@ -55,10 +56,13 @@ TARGETS = {
 
 
 def build():
-    if not (BUILD / "build.ninja").exists():
-        subprocess.run(["meson", "setup", BUILD, "-Dfuzzer=true", "-Db_sanitize=address,undefined", "-Db_lundef=false"],
-                       cwd=ROOT, env={**os.environ, "CC": "clang"}, check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["ninja", "-C", BUILD, "tests/fuzz/fuzz"], check=True, stdout=subprocess.DEVNULL)
+    BUILD.parent.mkdir(exist_ok=True)
+    with BUILD.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # The suites fuzz and fuzz-fresh share the directory, and can start together.
+        if not (BUILD / "build.ninja").exists():
+            subprocess.run(["meson", "setup", BUILD, "-Dfuzzer=true", "-Db_sanitize=address,undefined", "-Db_lundef=false"],
+                           cwd=ROOT, env={**os.environ, "CC": "clang"}, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(["ninja", "-C", BUILD, "tests/fuzz/fuzz"], check=True, stdout=subprocess.DEVNULL)
 
 
 def processor_seconds(pid):
