@@ -10,6 +10,8 @@
 #include "health/transport.h"
 #include "health/turns.h"
 
+enum { CALM_TICK_MS = 100 };
+
 struct link {
     struct watched *node; /* NULL: dropped; frees itself when what is owed has been called back. */
     struct pg_session *session;
@@ -84,6 +86,9 @@ struct health {
     void *data;
     struct cluster *clusters;
 };
+
+void watched_stir(struct cluster *cluster);
+void watched_raise_alert(struct cluster *cluster);
 
 static inline uint64_t loop_ms(const struct watched *node)
 {

@@ -23,7 +23,7 @@ enum {
 #define HOUSEKEEPING "housekeeping"
 #define OTHER_WORK   "other"
 
-/* The prefixes of the write probe (health/health.c) and of markers (controller/act/steps/prove.c). */
+/* The prefixes of the write probe (health/links.c) and of markers (controller/act/steps/prove.c). */
 static const char *const own_prefixes[] = {"pgregent-probe", "pgregent"};
 
 struct wal_record {
