@@ -107,14 +107,33 @@ bool verb_exists(const char *name)
     return find_verb(name) != NULL;
 }
 
+/* A clone replaces all that a rewind produces, and pg_rewind has no time limit. The journal covers a kill at any step.
+ * @ended: the worker that was last killed, which keeps the lock while its disk hangs. */
+static void end_rewind(struct job *job, pid_t *ended)
+{
+    const char *state_dir = job->config->state_dir;
+    const pid_t holder = lock_holder(state_dir);
+    json_t *progress = lock_read_progress(state_dir);
+    if (json_text_is(progress, "operation", "rewind") && holder != 0 && holder != *ended &&
+        holder == lock_holder(state_dir) && !job_is_abandoned() && kill(holder, SIGKILL) == 0) {
+        *ended = holder;
+        job_say(job, "ended the running rewind (process %d), because a clone replaces it", holder);
+    }
+    json_decref(progress);
+}
+
 static void take_lock(struct job *job, bool waits)
 {
     const char *state_dir = job->config->state_dir;
     bool was_broken = false;
+    pid_t ended = 0;
     while (!lock_try(state_dir, &was_broken)) {
         job_require(job, errno == EAGAIN, "lock", state_dir);
         if (!waits) {
             job_try_later(job, PROBLEM(.code = "agent_busy", .message = "another operation is running"));
+        }
+        if (strcmp(job->verb, "reclone") == 0) {
+            end_rewind(job, &ended);
         }
         enum running_copy copy = clone_find_running(job);
         pid_t holder = copy == RUNNING_COPY_UNWANTED ? lock_holder(state_dir) : 0;

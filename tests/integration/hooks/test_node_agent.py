@@ -1,4 +1,5 @@
 """What only the agent has: its callers, its journal, mount points, short space and restore commands."""
+import concurrent.futures
 import contextlib
 import itertools
 import os
@@ -143,6 +144,29 @@ def test_check_finds_what_would_stop_a_repair(servers, capsys):
     wal.chmod(0o500)
     (warning,) = warnings()
     assert f"cannot write to {wal}, where a clone puts pg_wal" in warning
+
+
+@pytest.mark.on_request
+@pytest.mark.parametrize("step", ["dry run", "copy", "start"])
+def test_a_clone_ends_a_rewind_that_hangs(servers, lab, step):
+    pg1, pg2, pg3 = servers
+    programs, hung = link_programs(lab), pg1.data.with_name("hung")
+    hung.touch()
+    hung.chmod(0o666)
+    name, arguments = {"dry run": ("pg_rewind", "*--dry-run"), "copy": ("pg_rewind", "*--progress"),
+                       "start": ("pg_ctl", "*start*")}[step]
+    replace(programs, name, f"""
+        case "$*" in {arguments}) [ -s {hung} ] || {{ echo $$ >{hung}; exec sleep 600; }} ;; esac
+        exec {postgres.program(name)} "$@\"""")
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        rewind = pool.submit(act, pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs)
+        wait_for(hung.read_text, f"{name} hangs")
+        assert act(pg1, "reclone", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 0
+        assert rewind.result() == 1
+    assert agent_of(pg1).log.count("ended the running rewind") == 1
+    assert_follows(pg1, pg2, 2)
 
 
 @pytest.mark.versions
