@@ -352,6 +352,23 @@ static int check_joiner(struct cli *cli, const struct setup *setup, const json_t
                              .hint = "Pass --site."));
 }
 
+/* Only a warning, because the other hosts may have a route to that interface. */
+static void warn_of_other_interface(struct setup *setup)
+{
+    const struct bundle *bundle = &setup->bundle;
+    const char *source = setup->host.needs_admission ? network_source_for(setup->primary_host) : NULL;
+    if (source != NULL && strcmp(source, bundle->address) != 0) {
+        plan_warn(
+            setup,
+            PROBLEM(.code = "outside_network",
+                    .message = text_printf("This host reaches the primary from %s, but would join as %s, "
+                                           "which is outside %s.",
+                                           source, bundle->address, bundle->networks),
+                    .detail = "The join cannot finish unless the other hosts reach that address.",
+                    .hint = text_printf("Use --address %s instead.", source)));
+    }
+}
+
 int survey_invited(struct cli *cli, struct setup *setup, struct error *err)
 {
     const struct bundle *bundle = &setup->bundle;
@@ -385,6 +402,7 @@ int survey_invited(struct cli *cli, struct setup *setup, struct error *err)
         return rv;
     }
     layout_warn(setup, controllers);
+    warn_of_other_interface(setup);
     if (host->is_witness) {
         return survey_witness(setup, stash(setup, "server-ca.crt"), err);
     }

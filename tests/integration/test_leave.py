@@ -160,7 +160,11 @@ def test_hosts_of_the_last_release_leave_after_a_failover_and_a_purge(lab):
     check_left(db1, is_standby=True)
     shutil.copytree(db1.path("/etc/pgregent.left/ca"), db2.path("/etc/pgregent/ca"))
     db1.run("ip address add 10.0.0.21/24 dev eth0")
-    db1.run("pgregent join --yes --address 10.0.0.21", typed=TOKEN.search(db2.run("pgregent invite"))[1])
+    db1.run("ip address add 192.168.7.1/24 dev eth0")
+    token = TOKEN.search(db2.run("pgregent invite"))[1]
+    hint = "Use --address 10.0.0.21 instead"
+    assert hint in db1.run("pgregent join --dry-run --address 192.168.7.1", typed=token)
+    assert hint not in db1.run("pgregent join --yes --address 10.0.0.21", typed=token)
     primary = wait_until_healthy(db2, site.machines)
     standby = db3 if primary is db2 else db2
 
