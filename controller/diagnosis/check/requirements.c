@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/reasons.h"
+#include "controller/act/steps/configure.h"
 #include "controller/act/steps/settings.h"
 #include "controller/diagnosis/snapshot/value.h"
 
@@ -330,22 +331,26 @@ static enum outcome keep_on(struct files files)
     return is_on(line.value) ? MET : UNMET;
 }
 
-/* Only before the adoption. Later, these lines are pgregent's own. */
 static enum outcome lose_nothing(struct files files)
 {
-    if (strcmp(snapshot_line(files.snapshot, "pgregent.stamp").value, "none") != 0 ||
-        (files.node->promote == PROMOTE_NEVER && !files.node->sync)) {
+    /* With the value that a freeze or a fence writes. After the adoption, such a line is pgregent's own. */
+    static const char *const replaced[][2] = {{"recovery_min_apply_delay", "0"},
+                                              {"max_standby_streaming_delay", "0"},
+                                              {"restore_command", ""},
+                                              {"session_preload_libraries", fence_library},
+                                              {"default_transaction_read_only", "on"},
+                                              {"wal_receiver_status_interval", "0"}};
+    const bool is_adopted = strcmp(snapshot_line(files.snapshot, "pgregent.stamp").value, "none") != 0;
+    if (files.node->promote == PROMOTE_NEVER && !files.node->sync) {
         return MOOT;
     }
-    for (const char *const *name = ARGUMENTS("recovery_min_apply_delay", "max_standby_streaming_delay",
-                                             "restore_command", "session_preload_libraries",
-                                             "default_transaction_read_only", "wal_receiver_status_interval");
-         *name != NULL; name++) {
-        if (line_is_from_alter_system(snapshot_line(files.snapshot, *name))) {
+    for (size_t i = 0; i < sizeof replaced / sizeof replaced[0]; i++) {
+        const struct file_line line = snapshot_line(files.snapshot, replaced[i][0]);
+        if (line_is_from_alter_system(line) && !(is_adopted && strcmp(line.value, replaced[i][1]) == 0)) {
             return UNMET;
         }
     }
-    return MET;
+    return is_adopted ? MOOT : MET;
 }
 
 const struct requirement required_files[] = {
