@@ -91,6 +91,26 @@ def test_max_connections_goes_up_and_down(site):
         assert site.show("max_connections") == 3 * [120]
 
 
+@pytest.mark.on_request
+def test_a_declared_delay_survives_a_promotion_that_ends_a_query(site):
+    name, primary = "max_standby_streaming_delay", site.wait_healthy()
+    standby = next(machine for machine in site.machines if machine is not primary)
+    standby.run(f"runuser -u postgres -- psql -c \"ALTER SYSTEM SET {name} = '2h'\"")
+    assert "setting_would_be_reset" in primary.run("pgregent check --json")
+    site.config(f"set {name}=1h")
+    primary.run("runuser -u postgres -- psql -c 'CREATE TABLE report ()'")
+    wait_for(lambda: standby.value("SELECT count(*) FROM pg_class WHERE relname = 'report'"), "the table is there")
+    standby.run("systemd-run --uid postgres psql -c 'TABLE report; SELECT pg_sleep(600)'")
+    wait_for(lambda: standby.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"), "a query")
+    primary.run("runuser -u postgres -- psql -c 'DROP TABLE report'")
+    primary.run(f"pgregent failover --to {standby.name} --yes --wait")
+    assert site.wait_healthy() is standby
+    assert site.show(name) == 3 * ["1h"]
+    assert "setting_would_be_reset" not in primary.run("pgregent check --json")
+    with site.undisturbed():
+        site.config(f"unset {name}")
+
+
 def test_shared_buffers_that_cannot_be_allocated(site):
     before, started = site.show("shared_buffers"), site.started()
     with site.undisturbed() as primary:

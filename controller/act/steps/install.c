@@ -182,7 +182,7 @@ void run_install(struct action *action, int step)
             /* Subscriptions obey these, too. A freeze may have left 1 ms, and one that gives up may be disabled for it. */
             want_reset(action, SETTING_WAL_RECEIVER_TIMEOUT);
             want_reset(action, SETTING_WAL_RETRIEVE_RETRY_INTERVAL);
-            want_back(action, SETTING_WAL_RECEIVER_STATUS_INTERVAL, "0");
+            want_unfrozen(action); /* Its replay has ended. */
         }
         if (was_primary) {
             /* Clients may write when all is settled. But its standbys have to get in now, which the fence prevents before
