@@ -211,6 +211,12 @@ static void want_hurry(struct action *action, bool is_replaying)
     }
 }
 
+static bool is_conflict(const char *wait_event)
+{
+    return strcmp(wait_event, "relation") == 0 || strcmp(wait_event, "BufferPin") == 0 ||
+           strstr(wait_event, "RecoveryConflict") != NULL;
+}
+
 void run_freeze(struct action *action, int step)
 {
     enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
@@ -284,6 +290,10 @@ void run_freeze(struct action *action, int step)
             action->since = now;
             action->count = 0;
             action_call(action, run_configure, SET_FREE);
+        } else if (action->notes->patience_ms > PATIENCE_MS && is_conflict(action_text(action, 0, STARTUP))) {
+            /* Detached replay obeys max_standby_archive_delay, and readers that were ended may come back. */
+            action->count = 0;
+            action_wait(action, SAMPLES_APART_MS, SET_FREE, "queries block its WAL replay");
         } else {
             action->count = 0;
             action_wait(action, POLL_MS, LOOK,

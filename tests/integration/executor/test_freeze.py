@@ -52,6 +52,29 @@ def test_r3_freeze_also_cuts_the_archive(servers):
         wait_for(lambda: pg2.value("SHOW restore_command") == "false", "it may use the archive again")
 
 
+@pytest.mark.on_request
+def test_r3_freeze_does_not_pause_before_each_of_many_readers(servers):
+    """Replay meets them one after the other. With a growing pause for each, the command would miss its deadline."""
+    pg1, pg2, pg3 = servers
+    pg3.stop()
+    tables = [f"t{number}" for number in range(20)]
+    pg1.sql("".join(f"CREATE TABLE {table} (id int); GRANT SELECT ON {table} TO app;" for table in tables))
+    wait_for(lambda: pg2.value("SELECT to_regclass('t0')"), "the tables are there")
+    pg2.configure(max_standby_streaming_delay=-1, max_standby_archive_delay=-1)
+    with Leader(servers) as leader, contextlib.ExitStack() as stack:
+        bystander, *readers = [stack.enter_context(contextlib.closing(pg2.connect(user="app"))) for _ in range(21)]
+        bystander.cursor().execute("BEGIN; SELECT 1")
+        for reader, table in zip(readers, tables):
+            reader.cursor().execute(f"BEGIN; TABLE {table}")
+        for table in tables:
+            pg1.sql(f"TRUNCATE {table}; INSERT INTO {table} SELECT generate_series(1, 100000)")
+        end = pg1.value("SELECT pg_current_wal_flush_lsn()")
+        wait_for(lambda: pg2.value("SELECT pg_last_wal_receive_lsn() >= %s", [end]), "pg2 has the WAL")
+        leader.do("freeze", PG2, deadline_ms=20000)
+        assert pg2.value(f"SELECT count(*) FROM {tables[-1]}") == 100000
+        bystander.cursor().execute("SELECT 1")
+
+
 @pytest.mark.versions
 def test_r3_who_waits_for_another_timeline_is_not_detached(lab, servers):
     """A receiver that has come to the end of one keeps its connection until replay has caught up, and goes on over it, wherever
