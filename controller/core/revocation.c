@@ -151,7 +151,8 @@ static struct problem find_obstacle(const struct core *core, uint32_t node)
         return PROBLEM(.message = "");
     }
     return task->code == ERR_OK || (task->code == ERR_TIMEOUT && observed[0] != '\0')
-               ? PROBLEM(.message = observed)
+               ? PROBLEM(.message = observed,
+                         .hint = "Wait for that standby. If it makes no progress, read its PostgreSQL log.")
                : core_task_failure(core, task);
 }
 

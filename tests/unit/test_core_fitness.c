@@ -119,6 +119,7 @@ static void test_blocked_failover_names_the_obstacle(void **state)
     w->servers[PG1].alive = false;
     pass(w, 3000);
     expect_reason(w, "pg2 could not be detached from the old primary: it needs about 8 s");
+    expect_reason(w, "Wait for that standby.");
 }
 
 static void test_switchover_is_refused_if_replay_would_outlast_its_deadline(void **state)
