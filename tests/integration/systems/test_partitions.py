@@ -7,7 +7,6 @@ from lab.hosts import wait_for
 
 EXTENSIONS = """
 shared_preload_libraries = 'pg_partman_bgw, pg_cron'
-pg_partman_bgw.dbname = 'app'
 pg_partman_bgw.role = 'postgres'
 pg_partman_bgw.interval = 1
 cron.database_name = 'app'
@@ -46,6 +45,11 @@ def test_partitions_rotate_across_a_failover_and_the_old_primary_rejoins(lab, se
         server.stop()
         server.start()
     old.sql(SCHEMA, dbname="app")
+    # Without the extension, a worker may exit before pg_partman sees it start. pg_partman then stops for ten minutes.
+    for server in servers:
+        with open(server.data / "postgresql.conf", "a", encoding="utf-8") as file:
+            file.write("pg_partman_bgw.dbname = 'app'\n")
+        server.sql("SELECT pg_reload_conf()")
     group = Controllers(lab, agents=True)
     group.start()
     group.apply(*servers, **SETTINGS)
