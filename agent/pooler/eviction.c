@@ -29,7 +29,7 @@ static void mark(json_t *set, const char *key)
     (void)json_object_set_new_nocheck(set, key, json_true());
 }
 
-void eviction_note(json_t *roles, json_t *entries)
+void eviction_note(json_t *first_roles, json_t *roles, json_t *entries)
 {
     const char *name;
     json_t *before;
@@ -37,6 +37,7 @@ void eviction_note(json_t *roles, json_t *entries)
         return;
     }
     eviction.marked = eviction.marked != NULL ? eviction.marked : json_object();
+    eviction.roles = eviction.roles != NULL ? eviction.roles : json_incref(first_roles);
     json_object_foreach(eviction.roles, name, before)
     {
         /* One that was barred can only have come in by a line of the operator's. */

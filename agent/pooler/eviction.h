@@ -8,8 +8,9 @@
 
 #include "agent/agent.h"
 
-/* The verifiers by role and the entries (database_list_read()), once they are in the files. It keeps references. */
-void eviction_note(json_t *roles, json_t *entries);
+/* The verifiers by role and the entries (database_list_read()), once they are in the files. It keeps references.
+ * The first call compares with @first_roles, because a change may have happened while this host or agent was down. */
+void eviction_note(json_t *first_roles, json_t *roles, json_t *entries);
 
 /* As soon as PgBouncer has loaded those, and every second. */
 void eviction_tick(const struct agent *agent);

@@ -242,6 +242,8 @@ static int compose(struct pool_update *update, struct file files[LISTS_NR], cons
     if (routes == NULL || files[USERS].text == NULL) {
         return error_set(err, ERR_INVALID, "%s has no entry with a host and a port", files[DATABASES].path);
     }
+    static json_t *first_roles;
+    update->first_roles = first_roles = first_roles != NULL ? first_roles : user_list_read(files[USERS].text);
     files[USERS].wanted = compose_users(files[USERS].text, update->roles, &update->console);
     const char *lines = derive_rules(update, database_list_read(routes, ini));
     update->needs_primary = files[RULES].text != NULL || files[LIMITS].text != NULL;

@@ -42,8 +42,9 @@ struct pool_update {
     bool needs_primary; /* PgBouncer takes its rules or its limits from the agent. */
     bool keeps_rules, keeps_limits;
     bool has_own_size, has_own_idle_timeout, has_own_minimum; /* pgbouncer.ini sets that. */
-    json_t *entries;  /* database_list_read(); NULL after an early error. */
-    json_t *findings; /* pool_rules_review(); may be NULL. */
+    json_t *entries;     /* database_list_read(); NULL after an early error. */
+    json_t *findings;    /* pool_rules_review(); may be NULL. */
+    json_t *first_roles; /* user_list_read() of the auth_file before this process first changed it. */
 
     /* Private: until when an update has nothing to do, unless the policy or one of the files changes. */
     int64_t settled_until_s;

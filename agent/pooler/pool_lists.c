@@ -225,6 +225,26 @@ char *user_list_merge(const char *text, json_t *roles, int64_t now_s)
     return put_together(&before, &after);
 }
 
+static bool read_verifier(void *roles, const char *line, enum place place)
+{
+    char name[WORD_SIZE], verifier[WORD_SIZE];
+    const char *rest = place == INSIDE && *line == '"' ? unquote(line, '"', name) : NULL;
+    if (rest != NULL && starts_with(rest, " \"") && unquote(rest + 1, '"', verifier) != NULL &&
+        strstr(verifier, BARRED_KEYS) == NULL) {
+        (void)json_object_set_new_nocheck(roles, name, json_string_nocheck(verifier));
+    }
+    return false;
+}
+
+json_t *user_list_read(const char *text)
+{
+    json_t *roles = json_object();
+    struct text before, after;
+    take_apart(text, USERS_BEGIN, USERS_END, read_verifier, roles, &before, &after);
+    free(put_together(&before, &after));
+    return roles;
+}
+
 int64_t user_list_next_expiry(const char *text)
 {
     int64_t next_s = INT64_MAX;

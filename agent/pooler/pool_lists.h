@@ -16,6 +16,9 @@ bool database_is_listable(const char *name);
 /* @roles has the verifier of each role that can log in, or "" if it must not do so through PgBouncer. */
 char *user_list_merge(const char *text, json_t *roles, int64_t now_s);
 
+/* A new object with the verifier of each role between the marks that is not barred. */
+json_t *user_list_read(const char *text);
+
 /* When the first role that has left the catalog is due to leave @text too; INT64_MAX if there is none. */
 int64_t user_list_next_expiry(const char *text);
 

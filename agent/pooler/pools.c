@@ -291,7 +291,7 @@ static void on_updated(uv_work_t *work, int status)
     const struct primary_view *primary = pools.update.primary;
     pools.is_current = pools.update.is_written && (primary->is_fresh || !pools.update.needs_primary);
     if (pools.update.is_written) {
-        eviction_note(pools.update.roles, pools.update.entries);
+        eviction_note(pools.update.first_roles, pools.update.roles, pools.update.entries);
     }
     pool_sizer_follow(pools.agent, &pools.update);
     json_decref(pools.findings);

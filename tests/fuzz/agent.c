@@ -188,6 +188,15 @@ static void merge_lists(const char *text)
     (void)json_object_set_new_nocheck(names, name, json_string_nocheck(name));
     char *users = user_list_merge(text, names, 1), *users_again = user_list_merge(users, names, 1);
     assert(strcmp(users, users_again) == 0);
+    json_t *listed = user_list_read(users);
+    const char *role;
+    json_t *verifier;
+    json_object_foreach(listed, role, verifier)
+    {
+        assert(json_equal(verifier, json_object_get(names, role))); /* Else each start would evict it. */
+    }
+    json_decref(listed);
+    json_decref(user_list_read(text));
     free(users);
     free(users_again);
     char *pools[3] = {database_list_merge(text, names, "")};

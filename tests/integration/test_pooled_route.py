@@ -3,6 +3,7 @@ import concurrent.futures
 import contextlib
 import json
 import re
+import select
 
 import psycopg2
 import pytest
@@ -179,6 +180,26 @@ def test_one_application_uses_most_of_the_server_and_yields_to_another(site):
             stopped.append(True)
     assert [client.exception() for client in clients if client.exception()] == []
     assert not re.search("too many clients|slots are reserved", db1.run("cat /var/log/postgresql/*"))
+
+
+@pytest.mark.on_request
+def test_an_agent_that_has_missed_a_new_password_disconnects_only_that_role(site):
+    db1, _, db3 = site.machines
+    for name in ("leaked", "unchanged"):
+        create_role(site, name)
+    dsn = f"{POOLED_DSN} host={db3.address}"
+    with contextlib.closing(connect(site.application, f"{dsn} user=leaked")) as old, \
+            contextlib.closing(connect(site.application, f"{dsn} user=unchanged")) as bystander:
+        db3.run("systemctl stop pgregent-agent")
+        pools.run_each(db1, "ALTER ROLE leaked PASSWORD 'new'")
+        written = db1.value("SELECT pg_current_wal_lsn()")
+        wait_for(lambda: db3.value(f"SELECT (pg_last_wal_replay_lsn() >= '{written}')::int"), "db3 has the change")
+        db3.run("systemctl start pgregent-agent")
+        wait_for(lambda: select.select([old], [], [], 0)[0], "the client is disconnected", every=0.3)
+        with pytest.raises(psycopg2.OperationalError):
+            old.cursor().execute("SELECT 1")
+        bystander.cursor().execute("SELECT 1")
+    wait_answer(site, "admitted", "user=leaked password=new")
 
 
 @pytest.mark.on_request

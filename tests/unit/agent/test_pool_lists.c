@@ -158,6 +158,21 @@ static void test_only_the_named_user_gets_a_new_verifier(void **state)
     free(text);
 }
 
+static void test_only_the_admitted_roles_are_read_back(void **state)
+{
+    json_t *admitted = CATALOG("md5x", "app", "a\" \"b", "\xff"), *roles = CATALOG("", "barred");
+    (void)state;
+    (void)json_object_update(roles, admitted);
+    char *text =
+        user_list_merge("\"own\" \"x\"\n" USERS_BEGIN "\n\"gone\" \"md5y\"\n" USERS_END "\n", roles, 0);
+    json_t *listed = user_list_read(text);
+    assert_true(json_equal(listed, admitted));
+    json_decref(listed);
+    json_decref(admitted);
+    json_decref(roles);
+    free(text);
+}
+
 static void test_no_role_takes_the_pool_of_another(void **state)
 {
     (void)state;
@@ -285,6 +300,7 @@ int main(void)
         cmocka_unit_test(test_a_role_that_has_left_is_barred_for_a_day),
         cmocka_unit_test(test_a_barred_role_keeps_its_salt_unless_it_is_malformed),
         cmocka_unit_test(test_no_role_breaks_the_list),
+        cmocka_unit_test(test_only_the_admitted_roles_are_read_back),
         cmocka_unit_test(test_pools_come_and_go_with_the_present_routes),
         cmocka_unit_test(test_the_operators_entries_stay_and_win),
         cmocka_unit_test(test_the_wildcard_lasts_while_a_name_needs_it),
