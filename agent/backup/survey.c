@@ -83,6 +83,14 @@ uint32_t survey_find_newest_timeline(const struct survey *survey)
     return find_timeline_up_to(survey, UINT32_MAX);
 }
 
+/* 0 if the stanza is another cluster's. */
+static uint32_t find_own_timeline(const struct job *job, const struct survey *survey)
+{
+    const bool is_ours = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
+                         survey->catalog.system_identifier;
+    return is_ours ? (uint32_t)json_count_at(job->arguments, "cluster_timeline") : 0;
+}
+
 void survey_read_archive(struct job *job, struct survey *survey)
 {
     if (survey->catalog.system_identifier == 0) {
@@ -101,10 +109,8 @@ void survey_read_archive(struct job *job, struct survey *survey)
     survey->histories = read_json(
         job, survey, ARGUMENTS("repo-ls", ARCHIVE_PATH(survey, ""), "--output=json", "--filter=[.]history$"));
     /* A later one comes from a server that is not in the cluster. */
-    const bool is_ours = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
-                         survey->catalog.system_identifier;
-    const uint64_t own = is_ours ? json_count_at(job->arguments, "cluster_timeline") : 0;
-    survey_follow(job, survey, find_timeline_up_to(survey, own != 0 ? (uint32_t)own : UINT32_MAX));
+    const uint32_t own = find_own_timeline(job, survey);
+    survey_follow(job, survey, find_timeline_up_to(survey, own != 0 ? own : UINT32_MAX));
 }
 
 uint32_t survey_find_timeline_at(struct job *job, const struct survey *survey, int64_t time_ms)
@@ -171,9 +177,11 @@ json_t *survey_summarize(struct job *job)
         }
     }
     const int64_t until_ms = survey_find_time(job, &survey, end);
+    const uint32_t newest = find_own_timeline(job, &survey) != 0 ? survey_find_newest_timeline(&survey) : 0;
     json_t *summary =
-        json_pack("{s:o, s:I, s:I, s:o*}", "backups", backups, "from_ms", (json_int_t)from_ms, "until_ms",
-                  (json_int_t)(until_ms > newest_ms ? until_ms : newest_ms), "gap", json_printable(gap));
+        json_pack("{s:o, s:I, s:I, s:o*, s:I}", "backups", backups, "from_ms", (json_int_t)from_ms,
+                  "until_ms", (json_int_t)(until_ms > newest_ms ? until_ms : newest_ms), "gap",
+                  json_printable(gap), "newest_timeline", (json_int_t)newest);
     catalog_release(&survey.catalog);
     return summary;
 }

@@ -27,7 +27,8 @@ uint32_t survey_find_newest_timeline(const struct survey *survey);
 /* When the segment before @lsn was archived; 0 if it is missing. */
 int64_t survey_find_time(struct job *job, const struct survey *survey, uint64_t lsn);
 
-/* For the leader: {"backups": […], "from_ms": …, "until_ms": …, "gap": "FILE"}. Reads the repository anew. */
+/* For the leader: {"backups": […], "from_ms": …, "until_ms": …, "gap": "FILE", "newest_timeline": …}. Reads the
+ * repository anew. */
 json_t *survey_summarize(struct job *job);
 
 #endif

@@ -7,6 +7,7 @@ import ssl
 import pytest
 
 from lab.backups import REFUSED, BackedUp, Shared, now, read_ledger
+from lab.machines import Machine
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.timeout(600)]
@@ -91,6 +92,45 @@ def test_a_gap_is_refused_and_followed_by_a_backup(site):
     site.cli("backup now")
     assert datetime.datetime.fromisoformat(site.status()["backups"]["restorable_from"]) > began
     site.cli("backup prove")
+
+
+def archive_from_a_copy(site):
+    """Another host restores the backup by hand, keeps archive_command, and writes some segments of timeline 2."""
+    db1, copy = site.machines[0], Machine(site.lab, "staging", "10.0.0.20", site.version)
+    site.repository.attach(copy)
+    config = "/var/lib/pgregent-agent/pgbackrest.conf"
+    copy.run(f"install -d -o postgres /var/lib/pgregent-agent; cat >{config}", db1.run(f"cat {config}"))
+    copy.run(f"cd /; systemctl stop {copy.unit}; rm -r {copy.data}/*; "
+             f"runuser -u postgres -- pgbackrest --config={config} --stanza=main restore; "
+             f"rm -f {copy.data}/standby.signal")
+    copy.run(f"cat >>{copy.data}/postgresql.auto.conf; systemctl start {copy.unit}",
+             "max_wal_senders = 30\nmax_replication_slots = 30\nsynchronous_standby_names = ''\n"
+             f"archive_mode = on\narchive_command = '{db1.value('SHOW archive_command')}'\n")
+    wait_for(lambda: copy.value("SELECT (NOT pg_is_in_recovery())::int"), "the copy is promoted", every=0.3)
+    for _ in range(5):
+        copy.sql("SET default_transaction_read_only = off; TRUNCATE ledger; SELECT pg_switch_wal()", "app")
+    wait_for(lambda: copy.value("SELECT (archived_count >= 6)::int FROM pg_stat_archiver"), "it has archived")
+    copy.power_off()
+
+
+def test_a_timeline_of_another_server_is_reported_and_can_be_removed_after_a_failover(lab):
+    site = make_site(lab)
+    assert "archive_timeline_foreign" not in site.problems()
+    archive_from_a_copy(site)
+    foreign = [path for path in site.repository.files("archive/") if "/0000000200" in path]
+    site.cli("backup list")
+    assert "has timeline 2, but the cluster is on timeline 1" in site.problems()["archive_timeline_foreign"]["message"]
+    primary = site.fail_over()
+    moment = site.pass_moment()
+    primary.sql("SELECT pg_switch_wal()")
+    site.wait_status(lambda _: "archive_stalled" in site.problems(), "archiving fails")
+    for path in foreign:
+        site.repository.remove(path)
+    site.wait_status(lambda _: "archive_stalled" not in site.problems(), "archiving continues", timeout=90)
+    site.cli("backup list")
+    assert "archive_timeline_foreign" not in site.problems()
+    copy = site.json(f"restore --to {moment} --beside")
+    assert read_ledger(site[copy["node"]], copy["port"]) == moment.ids
 
 
 def test_a_restore_does_not_wait_for_a_test_restore(site):

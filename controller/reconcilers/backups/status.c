@@ -1,4 +1,5 @@
 /* What status and the metrics say about backups and restores. */
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/fields.h"
@@ -147,6 +148,28 @@ static bool report_backup(const struct core *core, const json_t *memo, struct re
     return is_stale;
 }
 
+/* A promotion or a restore archives its timeline before the record has it. */
+static void report_foreign_timeline(const struct core *core, const json_t *catalog,
+                                    struct reconciler_report *report)
+{
+    const uint64_t newest = json_count_at(catalog, "newest_timeline");
+    if (newest > core->record.timeline && core->record.timeline != 0 && !core->record.paused &&
+        !record_is_unsettled(&core->record)) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "archive_timeline_foreign",
+                    .message = PHRASE("the backup repository has timeline %" PRIu64
+                                      ", but the cluster is on timeline %" PRIu32,
+                                      newest, core->record.timeline),
+                    .detail = "Another server has archived it, such as a restored copy. After a failover, "
+                              "archiving may fail, and a restore may return that server's data.",
+                    .hint = PHRASE("Turn off that server's archiving, move the timeline's files out of the "
+                                   "repository, and run \"pgregent backup list %s\". "
+                                   "See docs/reference/archiving.md.",
+                                   core->cluster)));
+    }
+}
+
 /* Returns whether the last test has failed, or is too long ago. */
 static bool report_proof(const struct core *core, const json_t *memo, struct reconciler_report *report)
 {
@@ -197,6 +220,7 @@ static void report_policy(const struct backups *backups, const struct core *core
                                              : ""),
                   "last", show_last(memo), "pending_nodes", report_nodes(backups, core, memo, report)));
     report_member(report, "backups", shown);
+    report_foreign_timeline(core, catalog, report);
     report_gauge(report, "pgregent_restorable_from_timestamp_seconds",
                  "The earliest time to which the cluster can be restored; 0: none.", NULL,
                  (double)from_ms / 1000);
