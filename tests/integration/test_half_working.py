@@ -45,6 +45,25 @@ def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
 
 
 @pytest.mark.on_request
+def test_a_leader_without_file_descriptors_starts_anew(lab):
+    site = Installation(lab)
+    client, name = site.client(), site.machines[0].status()["leader"]
+    leader = next(machine for machine in site.machines if machine.name == name)
+    show_pid = "systemctl show --value --property MainPID pgregentd"
+    pid = int(leader.run(show_pid))
+    limit = f"runuser -u pgregent -- prlimit --pid {pid} --nofile"
+    soft, hard = map(int, leader.run(f"{limit} --output SOFT,HARD --noheadings --raw").split())
+    assert soft >= min(hard, 16384)
+    taken = set(map(int, leader.run(f"ls /proc/{pid}/fd").split()))
+    leader.run(f"{limit}={min(set(range(soft)) - taken)}:")
+    wait_for(lambda: int(leader.run(show_pid)) not in (0, pid), "the controller runs again", every=0.3)
+    assert "descriptors.exhausted" in leader.run("journalctl -u pgregentd")
+    site.wait_healthy(can_fail_over=True)
+    wait_status(leader, "^main: accepting writes")
+    assert client.failures() == [] and site.verdict().sound and site.history() == []
+
+
+@pytest.mark.on_request
 def test_a_primary_whose_walsenders_hang_is_replaced(lab):
     site = Installation(lab)
     db1, client = site.machines[0], site.client()

@@ -30,8 +30,9 @@ PEER_PORT, API_PORT = loopback.port(7431), loopback.port(7432)
 SANITIZERS = node_agents.SANITIZERS
 SANITIZED_RAFT = {"raft": {"election_timeout": "2s"}}  # See has_sanitizers().
 CLUSTER = "main"
-# A controller whose disk fails has to end (docs/lost-controllers.md), and says so last.
-DISK_FAILED = r" raft\.disk_failed | daemon\.refused .*(No space left on device|Input/output error)"
+# A controller whose disk fails (docs/lost-controllers.md) or that can open no file has to end, and says so last.
+LACKS_RESOURCES = (r" raft\.disk_failed | descriptors\.exhausted "
+                   r"| daemon\.refused .*(No space left on device|Input/output error)")
 
 
 class Refused(AssertionError):
@@ -124,7 +125,7 @@ class Controller:
         self._looked_at = self.process
         code = self.process.wait()
         since_start = self.log.rpartition(" daemon.started ")[2]
-        if code in (0, -signal.SIGKILL, -signal.SIGTERM) or (code == 1 and re.search(DISK_FAILED, since_start)):
+        if code in (0, -signal.SIGKILL, -signal.SIGTERM) or (code == 1 and re.search(LACKS_RESOURCES, since_start)):
             return
         self.crashes.append(f"{self.name}: pgregentd ended with {code}: {self.host.directory}/pgregentd.log")
 

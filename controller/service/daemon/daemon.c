@@ -9,6 +9,7 @@
 #include "controller/act/steps/preparation.h"
 #include "controller/service/daemon/everywhere.h"
 #include "controller/service/daemon/formats.h"
+#include "controller/service/daemon/descriptors.h"
 #include "controller/service/daemon/heap.h"
 #include "controller/service/daemon/machine.h"
 #include "hooks/agent_call.h"
@@ -453,6 +454,14 @@ static void watch_quorum(struct daemon *daemon)
 static void on_tick(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
+    if (descriptors_are_exhausted(clock_now_ms())) {
+        log_error(
+            "descriptors.exhausted",
+            "name=%s msg=\"this controller is stopping because it has reached its limit of open files\"",
+            daemon->config.name);
+        daemon_stop(daemon, 1);
+        return;
+    }
     for (unsigned i = 0; i < daemon->clusters.n_cores; i++) {
         clusters_feed(&daemon->clusters, daemon->clusters.cores[i],
                       &(struct event){.kind = EVENT_TICK, .time_ms = clock_wall_ms()});

@@ -9,6 +9,7 @@
 
 #include "base/resolve.h"
 #include "controller/service/daemon/daemon.h"
+#include "controller/service/daemon/descriptors.h"
 #include "controller/service/daemon/heap.h"
 #include "controller/service/daemon/takeover.h"
 #include "raftlog/library.h"
@@ -127,6 +128,7 @@ int main(int argc, char **argv)
         return 0;
     }
     heap_configure();
+    descriptors_raise_limit();
     uv_loop_t loop;
     daemon_init(&daemon, &loop);
     if (options.journal_path != NULL && !journal_open(&daemon.clusters.journal, options.journal_path)) {
