@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/log.h"
+
 static int compare_names(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
@@ -60,6 +62,17 @@ bool path_sync(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     return close_keeping_errno(fd, fd >= 0 && fsync(fd) == 0);
+}
+
+void path_keep_private(const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO)) != 0 &&
+        status.st_uid == geteuid() && chmod(path, status.st_mode & S_IRWXU) == 0) {
+        log_warning("file.protected",
+                    "file=%s msg=\"removed the access of other users, with which PostgreSQL cannot use it\"",
+                    path);
+    }
 }
 
 bool write_all(int fd, const char *text)

@@ -16,6 +16,10 @@ bool path_is_same(const char *a, const char *b); /* Both lead to one file. */
 
 bool path_sync(const char *path);
 
+/* libpq ignores a passfile, and PostgreSQL refuses a key, to which other users have access. So one careless chmod would
+ * end all logins or starts. This removes such access from a file that the caller owns, and logs that. */
+void path_keep_private(const char *path);
+
 bool write_all(int fd, const char *text);
 
 /* Closes @fd unless it is negative, and returns @is_good. */

@@ -232,7 +232,7 @@ __attribute__((format(printf, 1, 2))) static bool write_dropped(const char *form
 
 void log_line(enum log_level level, const char *event, const char *format, ...)
 {
-    static unsigned long dropped;
+    static _Atomic unsigned long dropped; /* Threads that work on files log too. */
     if (!log_enabled(level)) {
         return;
     }

@@ -283,6 +283,7 @@ static int fail(struct error *err, const char *verb, const char *path)
 
 static int read_text(const char *path, char ret_text[PASSFILE_SIZE], struct error *err)
 {
+    path_keep_private(path);
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     ssize_t length = fd < 0 ? -1 : read(fd, ret_text, PASSFILE_SIZE);
     if (length == PASSFILE_SIZE) {

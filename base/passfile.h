@@ -63,7 +63,7 @@ int64_t passfile_newest(const struct passfile *passfile);                       
 /* Would a server with @verifier accept the password in force? */
 enum fit passfile_fit(const struct passfile *passfile, const char *verifier);
 
-/* These two block. After an error @ret_passfile has no password. ERR_NOT_FOUND, ERR_IO. */
+/* These two block, and call path_keep_private(). After an error @ret_passfile has no password. ERR_NOT_FOUND, ERR_IO. */
 int passfile_load(const char *path, const char *user, struct passfile *ret_passfile, struct error *err);
 /* Overwrites the file in place, since its directory is root's, and syncs it. Leaves it alone if nothing changes. */
 int passfile_store(const char *path, const struct passfile *passfile,

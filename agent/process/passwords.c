@@ -14,6 +14,7 @@
 #include "agent/pooler/pools.h"
 #include "agent/process/parts.h"
 #include "base/clock.h"
+#include "base/filesystem.h"
 #include "base/json_stream.h"
 #include "base/passfile_json.h"
 #include "base/scram.h"
@@ -25,6 +26,8 @@ enum {
     RECHECK_MS = 30000, /* A restore can bring an old password back. */
     REFUSED_MS = 5000,  /* Each attempt is a line in that server's log. */
 };
+
+#define INIT_SERVER_KEY "/etc/pgregent/tls/server.key"
 
 /* Channel binding proves the server, by its verifier. */
 #define LOGIN_OPTIONS "sslrootcert=/nonexistent"
@@ -79,6 +82,7 @@ static void update_file(uv_work_t *work)
         ERR_OK) {
         return;
     }
+    path_keep_private(INIT_SERVER_KEY);
     const struct passfile old = update->passfile;
     passfile_merge(&update->passfile, &update->news);
     if (update->passfile.n_spares > 0 && store(update) != ERR_OK) {

@@ -55,6 +55,23 @@ def test_every_host_gets_new_passwords_and_no_transaction_fails(lab):
 
 
 @pytest.mark.on_request
+def test_secrets_that_were_opened_to_the_group_become_private_again(lab):
+    site = Installation(lab)
+    db1, client = site.machines[0], site.client()
+    for machine in site.machines:
+        machine.run("chmod -R g+rX /etc/pgregent")
+    wait_for(lambda: not any(machine.path(f"/etc/pgregent/{name}").stat().st_mode & 0o077
+                             for machine in site.machines for name in (*FILES, "tls/server.key")),
+             "the files are private", every=0.3)
+    assert "file.protected" in db1.run("journalctl -u pgregent-agent")
+    site.wait_healthy(can_fail_over=True)
+    with site.without_power(db1):
+        client.wait_write(other_than=db1.address)
+    site.wait_healthy(can_fail_over=True)
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
 def test_a_rotation_survives_a_lost_host_a_killed_leader_and_failovers(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
