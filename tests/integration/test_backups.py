@@ -167,6 +167,22 @@ def test_scheduled_backups_follow_a_failover_that_interrupts_one(site):
     site.take_moment()
 
 
+def test_a_test_restore_is_repeated_if_the_primary_is_lost_before_its_commit_is_archived(site):
+    primary, client = site.wait_healthy(can_fail_over=True), site.client()
+    archiver = primary.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'")
+    primary.run(f"kill -STOP {archiver}")
+    command = site.others(primary)[0].start("pgregent backup prove")
+    wait_for(lambda: primary.value("SELECT count(*) FROM pg_stat_activity "
+                                   "WHERE query LIKE 'SELECT pg_walfile_name(pg_switch_wal())%'"), "the commit is made")
+    with site.without_power(primary):
+        client.wait_write(other_than=primary.address)
+        output = command.communicate(timeout=180)[0]
+        assert command.returncode == 0, output
+        assert "backup_unproven" not in site.problems()
+    site.wait_healthy(can_fail_over=True)
+    site.take_moment()
+
+
 def test_only_an_agent_gets_the_keys_from_an_agent(site):
     _, db2, db3 = site.machines
     arguments = {"repository": db3.path("/var/lib/pgregent-agent/backup/repository").read_text()}

@@ -47,6 +47,7 @@ struct backups {
     struct runner schedule, restore, upkeep, order;
     bool is_asking;           /* The restore itself is making a request. */
     uint64_t silent_since_ms; /* The agent of the scheduled task; 0: it answers. */
+    uint32_t marked_epoch;    /* In which a test restore asked the primary for its commit. */
 
     /* upkeep.c */
     uint32_t upkept; /* The node of its job. */

@@ -281,12 +281,14 @@ static void begin(struct backups *backups, const struct core *core, const json_t
     }
     const bool is_proof = strcmp(kind, "proof") == 0;
     if (is_proof && !runner->has_result) {
+        backups->marked_epoch = core->record.epoch;
         backups_call(backups, runner, core->record.primary, memo, "mark", NULL, CALL_MS);
         return;
     }
     json_t *next = backups_revise(memo, core);
     json_t *task = json_pack("{s:O, s:s, s:s, s:I, s:I}", "id", json_object_get(next, "serial"), "kind", kind,
-                             "node", backups_node_name(core, node), "epoch", (json_int_t)core->record.epoch,
+                             "node", backups_node_name(core, node), "epoch",
+                             (json_int_t)(is_proof ? backups->marked_epoch : core->record.epoch),
                              "started_ms", (json_int_t)core->wall_ms);
     (void)json_object_set_new(next, "task", task);
     if (is_proof && runner->job.code != ERR_OK) {
