@@ -5,6 +5,7 @@
 #include "base/fields.h"
 #include "base/log.h"
 #include "base/names.h"
+#include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 
 enum {
@@ -239,6 +240,14 @@ static nodeset find_users(const struct backups *backups, const struct core *core
     return nodes;
 }
 
+/* Each such file is soon either archived or part of a gap. Until then a test restore would take it for a gap. */
+static bool has_inherited_wal(const struct backups *backups, const struct core *core)
+{
+    struct archive_progress progress;
+    progress_read(backups_memo(backups, core, ARCHIVE_MEMO), &progress);
+    return progress_count_inherited(&progress, &core->record) > 0;
+}
+
 /* NO_NODE: it has to wait. */
 static uint32_t choose_node(struct backups *backups, const struct core *core, const json_t *memo,
                             const char *kind)
@@ -261,6 +270,10 @@ static uint32_t choose_node(struct backups *backups, const struct core *core, co
     }
     if (!backups_primary_is_up(core) || (users & NODE_BIT(primary)) == 0) {
         runner_say(&backups->schedule, "the primary is down, or its agent does not have the repository");
+        return NO_NODE;
+    }
+    if (strcmp(kind, "proof") == 0 && has_inherited_wal(backups, core)) {
+        runner_say(&backups->schedule, "the primary has yet to archive WAL of the old one");
         return NO_NODE;
     }
     return standby != NO_NODE && (strcmp(kind, "proof") == 0 || json_object_get(memo, "remark") == NULL)
