@@ -25,7 +25,7 @@
     " default_transaction_read_only, session_preload_libraries, max_connections, max_prepared_transactions," \
     " max_locks_per_transaction, max_wal_senders, max_worker_processes TO " INIT_CONTROLLER_ROLE
 
-/* From 15 on, if the servers have a restore_command. */
+/* From 15 on, if the servers have a restore_command or backups by pgregent. */
 #define GRANT_FOR_ARCHIVE_SQL "GRANT ALTER SYSTEM ON PARAMETER restore_command TO " INIT_CONTROLLER_ROLE
 
 #define GRANTS_FROM_17_SQL                                                                                   \

@@ -4,7 +4,6 @@
 #include <libpq-fe.h>
 
 #include "agent/backup/scratch.h"
-#include "agent/worker/server.h"
 #include "base/json_stream.h"
 #include "base/passfile.h"
 #include "base/pg_blocking.h"
@@ -39,7 +38,6 @@ void roles_renew(struct job *job, const json_t *server)
     const char *verifier = json_text_at(job->arguments, "verifier");
     char text[SCRAM_TEXT_SIZE], probe[SCRAM_TEXT_SIZE];
     struct passfile passfile;
-    struct program program;
     if (!scram_is_verifier(verifier) ||
         passfile_load(INIT_REPLICATION_PASSFILE, INIT_REPLICATION_ROLE, &passfile, NULL) != ERR_OK) {
         return; /* The cluster was set up by hand. */
@@ -64,8 +62,6 @@ void roles_renew(struct job *job, const json_t *server)
         TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS %s",
              passfile.generation > 0 ? TEXT("'" PASSWORDS_COMMENT "%" PRId64 "'", passfile.generation)
                                      : "NULL"));
-    const char *command = server_show(job, "restore_command", &program);
-    run(job, connection,
-        TEXT("%s; COMMIT", GRANTS_FOR_VERSION(job->version, command != NULL && *command != '\0')));
+    run(job, connection, TEXT("%s; COMMIT", GRANTS_FOR_VERSION(job->version, true)));
     PQfinish(connection);
 }

@@ -25,6 +25,7 @@
 #include "agent/supervisor/supervisor.h"
 #include "agent/worker/job.h"
 #include "agent/worker/planned_stop.h"
+#include "agent/worker/wal_reader.h"
 #include "agent/process/verbs.h"
 #include "base/certificate_check.h"
 #include "vip/message.h"
@@ -241,6 +242,9 @@ int main(int argc, char **argv)
     const char *verb = NULL, *copy = NULL;
     int task = 0;
     (void)signal(SIGPIPE, SIG_IGN);
+    if (argc == 6 && strcmp(argv[1], "--read-archive") == 0) {
+        return wal_reader_main(argv + 2);
+    }
     for (int option; (option = getopt_long(argc, argv, "c:h", options, NULL)) != -1;) {
         switch (option) {
         case 'c': config_path = optarg; break;

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "cluster/grants.h"
 #include "cluster/policy.h"
+#include "cluster/repository.h"
 
 enum {
     TIMEOUT_MS = 30000, /* Before PostgreSQL 15, CREATE DATABASE waits for two checkpoints. */
@@ -21,8 +22,8 @@ static const char greeting[] =
 
 static struct {
     struct asker asker;
-    bool is_busy, has_complained;
-    uint64_t due_ms;
+    bool is_busy, has_complained, may_read_archive;
+    uint64_t due_ms, grant_due_ms;
     char sql[PATH_MAX];
 } database;
 
@@ -86,9 +87,33 @@ static void on_missing(const PGresult *result, const struct error *err)
     }
 }
 
+static void on_archive_granted(const PGresult *result, const struct error *err)
+{
+    (void)result;
+    database.may_read_archive = err == NULL;
+    finish();
+}
+
+/* Standbys read the archive of pgregent's backups through a restore_command, which the controllers set and clear. */
+static void grant_for_archive(const struct agent *agent, const struct routing *routing)
+{
+    if (!routing_is_primary(routing, clock_now_ms())) {
+        database.may_read_archive = false;
+    } else if (!database.may_read_archive && !database.is_busy && routing->local.version >= 150000 &&
+               clock_now_ms() >= database.grant_due_ms && path_exists(INIT_REPLICATION_PASSFILE) &&
+               path_exists(TEXT("%s/" BACKUP_ID_IN_USE, agent->config.state_dir))) {
+        database.grant_due_ms = clock_now_ms() + PATIENCE_MS;
+        ask(agent, "postgres",
+            "DO $$BEGIN IF NOT has_parameter_privilege('" INIT_CONTROLLER_ROLE
+            "', 'restore_command', 'ALTER SYSTEM') THEN " GRANT_FOR_ARCHIVE_SQL "; END IF; END$$",
+            on_archive_granted);
+    }
+}
+
 void own_database_tick(const struct agent *agent)
 {
     const struct routing *routing = health_routing();
+    grant_for_archive(agent, routing);
     if (database.due_ms == 0 || routing->local.is_running || routing->local.epoch == 0 ||
         routing->notes.is_paused || strcmp(routing->primary, agent->config.node) != 0) {
         database.due_ms = clock_now_ms() + PATIENCE_MS;

@@ -32,8 +32,10 @@
 #include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unblock.h"
+#include "agent/worker/wal_archive.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "cluster/archive_reader.h"
 #include "cluster/repository.h"
 
 enum {
@@ -89,6 +91,7 @@ static const struct verb {
     {"can_skip_checkpoint", verb_can_skip_checkpoint, READS}, /* last_wal.h */
     {"confirm_demote", verb_confirm_demote, READS},           /* server.h */
     {"unblock", verb_unblock, READS},                         /* unblock.h */
+    {AGENT_READ_ARCHIVE, verb_read_archive, READS},           /* wal_archive.h */
     {"certificates", verb_certificates, IGNORES},             /* certificates.h */
 };
 
@@ -239,7 +242,8 @@ void worker_main(void)
     const struct verb *verb = find_verb(job.verb);
     bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
     /* These mostly find nothing to do. */
-    if ((settles || strcmp(job.verb, "certificates") == 0) && config.log_level == LOG_LEVEL_INFO) {
+    if ((settles || strcmp(job.verb, "certificates") == 0 || strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
+        config.log_level == LOG_LEVEL_INFO) {
         log_configure(LOG_LEVEL_WARNING, config.log_format == AGENT_LOG_JSON);
     }
     log_info("operation.started", "verb=%s epoch=%u msg=\"%s of %s started\"", job.verb, job.epoch, job.verb,

@@ -1,0 +1,44 @@
+/* Reads the cluster's WAL archive for a node that needs WAL which its primary has removed.
+ *
+ * The archive is that of pgregent's backups, or else the one that restore_command in postgresql.conf reads. All functions
+ * need a request that describes the primary, as `rejoin` and `reclone` do. */
+#ifndef AGENT_WAL_ARCHIVE_H
+#define AGENT_WAL_ARCHIVE_H
+
+#include "agent/worker/job.h"
+
+/* Is there an archive that the node can read? Never on PostgreSQL 13, where the controllers could not close it again.
+ * It asks the primary once, and never the store. */
+bool wal_archive_exists(struct job *job);
+
+/* Copies one file, by its exact name, to the absolute @path. False: there is no archive, or it lacks the file. If the store
+ * fails, so does the job, with archive_unreadable. An operator's command may need the node's files to be in their place. */
+bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path);
+
+/* Makes the reader (wal_reader.h) the restore_command of the stopped standby in @directory, in place of any other value in
+ * its postgresql.auto.conf. Does nothing unless wal_archive_exists(). It is safe and cheap after any repair, because the
+ * reader leaves the store alone while the node or the primary has the WAL. The controllers remove it.
+ *
+ * While the store fails, PostgreSQL reads what it finds in pg_wal. So a node that has diverged needs the primary's
+ * version of the segment with the fork there. */
+void wal_archive_open(struct job *job, const char *directory, uint32_t primary_timeline);
+
+/* Has the reader of the running server found that the archive lacks its next segment? Then only a clone helps. */
+bool wal_archive_lacks(const struct job *job);
+
+/* Prepares the reader for the argument "timeline", and changes nothing in the server. The result has "command" if there is
+ * an archive, for restore_command. While that is in use, it may also have "lacks", the name of a segment, or "error". */
+void verb_read_archive(struct job *job);
+
+/* --- For the reader. A source is {"stanza": …} for pgregent's backups, or {"command": …}. */
+
+enum fetch_outcome { FETCH_DONE, FETCH_MISSING, FETCH_FAILED };
+
+/* @path exists only after FETCH_DONE. */
+enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const char *name, const char *path,
+                                   char ret_error[PHRASE_SIZE]);
+
+/* The name of the oldest segment in the primary's pg_wal. NULL: see @ret_error. The caller frees it. */
+char *wal_archive_ask_oldest(struct job *job, char ret_error[PHRASE_SIZE]);
+
+#endif
