@@ -41,7 +41,7 @@ def test_replay_lags_and_catches_up(lab, slow, rate):
     primary, standby = postgres.cluster(lab, 2)
     with slow(standby, rate):
         primary.sql(FILL)
-        assert seconds_of(lambda: wait_for(lambda: standby.value("SELECT to_regclass('pages')"), "it is replayed")) > 0.7
+        assert seconds_of(lambda: wait_for(lambda: standby.value("SELECT to_regclass('pages')"), "its replay")) > 0.7
 
 
 def test_only_the_start_is_slow(lab):

@@ -23,16 +23,16 @@ def _run(*command):
 
 
 class Disk:
-    """Mounted at @place, which is made."""
+    """Mounted at @place, which is made. @size: in bytes, instead of SIZE."""
 
-    def __init__(self, place):
+    def __init__(self, place, size=None):
         self.place = place
         self.image = place.with_suffix(".ext4")
         self.hangs = False
         self._fillers = 0  # Who wants it full.
         place.mkdir()
         with open(self.image, "wb") as image:
-            image.truncate(SIZE)
+            image.truncate(size or SIZE)
         _run("mkfs.ext4", "-q", "-m", "0", "-E", "assume_storage_prezeroed=1", self.image)
         self._mount()
 

@@ -122,6 +122,8 @@ class Installation:
 
     `machines` have a server, and `witnesses` have none. `dsn` leads to the servers, and `pooled_dsn` to the poolers."""
 
+    patience_s = 120  # If it is not healthy after so long, it is waiting for an operator.
+
     def __init__(self, lab, release=None, version=None, hosts=None, *, machine_type=Machine, package=None, page=PAGE,
                  without_poolers=False, typed=False, **options):
         self.lab, self.version = lab, version or choose_version()
@@ -214,7 +216,7 @@ class Installation:
         client.wait_write()
         return client
 
-    def wait_healthy(self, can_fail_over=False, timeout=120):
+    def wait_healthy(self, can_fail_over=False, timeout=None):
         """Until all programs run, all nodes are in service, and each pooler leads to the primary, which is returned."""
         def find():
             status = self.machines[0].status()
@@ -232,7 +234,7 @@ class Installation:
                     raise NotYet(f"the pooler of {machine.name} leads to {server}, not to {primary.name}")
             return primary
 
-        return wait_for(find, "a healthy installation", timeout, every=0.5)
+        return wait_for(find, "a healthy installation", timeout or self.patience_s, every=0.5)
 
     def allow_sanitized_leader(self):
         """Otherwise the others replace that slow leader on a busy machine, and it never meets its failpoint."""
@@ -258,11 +260,17 @@ class Installation:
         written = primary.value("SELECT pg_current_wal_lsn()")
         for standby in self.others(primary):
             wait_for(functools.partial(standby.value, f"SELECT (pg_last_wal_replay_lsn() >= '{written}')::int"),
-                     f"{standby.name} has caught up", every=0.2)
+                     f"{standby.name} has caught up", self.patience_s, every=0.2)
 
     def verdict(self):
         """Stops the clients, and compares what they were promised with what all servers hold."""
-        ledger = [operation for client in self._writers for operation in client.stop()]
+        for client in self._writers:
+            client.stop()
+        return self.verdict_so_far()
+
+    def verdict_so_far(self):
+        """The same while the clients go on."""
+        ledger = [operation for client in self._writers for operation in client.operations()]
         self.wait_caught_up()
         for machine in self.machines:  # systemd starts a daemon again so soon that nothing else would show its crash.
             crashes = re.findall(r"pgregent.*status=11/SEGV", machine.run("journalctl --quiet --output cat _PID=1"))

@@ -147,6 +147,8 @@ class Machine(Queries):
     Without @has_database it lacks the PostgreSQL server and PgBouncer, as a witness does.
     With @copy_of it boots from what save() has left in that directory."""
 
+    patience_s = 180  # For a command.
+
     def __init__(self, lab, name, address, version=None, package=None, *, next_version=None, shared=None,
                  has_database=True, copy_of=None):
         self.host = lab.host(name, address)
@@ -289,7 +291,7 @@ class Machine(Queries):
     def run(self, script, typed="", expect=0):
         """As root, with @typed as its input. Returns all of its output. @expect None: any exit code."""
         process = self.start(script)
-        output = process.communicate(typed, timeout=180)[0]
+        output = process.communicate(typed, timeout=self.patience_s)[0]
         reject_crash(f"{self.name}: {script}", process.returncode, output)
         if expect not in (None, process.returncode):
             raise CommandFailed(f"{self.name}: {script}: exit code {process.returncode}\n{output}")
@@ -330,12 +332,15 @@ class Machine(Queries):
 
 
 class MachineWithDisk(Machine):
-    """PostgreSQL's files are on `disk`, which can hang."""
+    """PostgreSQL's files are on `disk`, which can hang. @disk_size: in bytes, instead of disks.SIZE."""
 
-    def __init__(self, lab, name, *arguments, **options):
-        self.disk = Disk(lab.directory / f"{name}-disk")
+    def __init__(self, lab, name, *arguments, disk_size=None, **options):
+        self.disk = Disk(lab.directory / f"{name}-disk", disk_size)
         shutil.chown(self.disk.place, "postgres", "postgres")
         super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": self.disk.place}, **options)
+
+    def full_disk(self):
+        return self.disk.full()
 
     def wipe(self):
         super().wipe()

@@ -16,7 +16,6 @@ from lab.machines import MachineWithDisk
 
 ROUTES = ("direct", "pooled")
 DEGRADE_AFTER_S = 10  # Of a new installation.
-TIMEOUT_S = 120  # Without a write for so long, the cluster is waiting for an operator.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -134,11 +133,11 @@ def endure(site, event, machine, lasts_s=1):
     cause = event.happen(site, machine)
     with cause if isinstance(cause, contextlib.AbstractContextManager) else contextlib.nullcontext():
         for client in clients + pinned:
-            client.wait_write(other_than=machine.address if event.moves else None, timeout=TIMEOUT_S)
+            client.wait_write(other_than=machine.address if event.moves else None, timeout=site.patience_s)
         time.sleep(lasts_s)
-    site.wait_healthy(timeout=TIMEOUT_S)
+    site.wait_healthy()
     for client in clients + pinned:
-        client.wait_write(timeout=TIMEOUT_S)
+        client.wait_write(timeout=site.patience_s)
     ended = time.monotonic()
     for client in clients + pinned:
         client.stop()

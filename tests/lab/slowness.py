@@ -4,7 +4,7 @@
         …
 
 The work is real and goes on in slices, between which its process is stopped for at most LONGEST_STOP_S. So the slowness
-costs almost no processor time. It belongs to the host: after a restart, a reboot or a clone, the new process has it too.
+costs little processor time. It belongs to the host: after a restart, a reboot or a clone, the new process has it too.
 
 A share of a processor gives other times on another machine. paced_replay() and paced_checkpoints() do not.
 """
@@ -17,6 +17,7 @@ import threading
 import time
 
 SLICE_S = 0.002  # From one look at a working process to the next,
+SHORT_SLICE_S = 0.0002  # at one that is ahead even after its stop,
 IDLE_S = 0.016  # and at an idle one.
 SAVED_S = 0.05  # An idle process saves up its allowance for this long.
 LONGEST_STOP_S = 0.4
@@ -115,6 +116,7 @@ class Limit:
                     signal.pidfd_send_signal(process.fileno(), signal.SIGSTOP)
                     self._ended.wait(min(LONGEST_STOP_S, SAVED_S - credit_s))
                     signal.pidfd_send_signal(process.fileno(), signal.SIGCONT)
+                    pause_s = SHORT_SLICE_S if credit_s < -LONGEST_STOP_S else pause_s
 
 
 def _list_pids():
