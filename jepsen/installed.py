@@ -3,6 +3,7 @@
 It is judged by the ledger, by the histories of applications.py, and by the longest gap of an ordinary client on
 each route, which runs from the first event to the last.
 """
+import contextlib
 import dataclasses
 import json
 import pathlib
@@ -30,12 +31,18 @@ CRASHES, CRASHES_S = 2, 600  # More crashes of one program within that time may 
 class Nemesis:
     """Strikes, and notes in @result what came of it."""
 
+    events: dict[str, Event] = EVENTS
+
     def __init__(self, site: Installation, clients: dict[str, Client], result: dict[str, Any]) -> None:
         self.site, self.clients, self.result = site, clients, result
         self.start = time.monotonic()
         self._random = random.Random(result["seed"])
         self._past: list[tuple[Machine, Outcome]] = []
         self.late: list[tuple[str, float, float]] = []  # Words, begin and end.
+
+    @staticmethod
+    def install(lab: Lab, _plan: Plan) -> contextlib.AbstractContextManager[Installation]:
+        return contextlib.nullcontext(Installation(lab))
 
     def now(self) -> float:
         return round(time.monotonic() - self.start, 3)
@@ -53,36 +60,44 @@ class Nemesis:
         same = next((names for names in (("pooler",), ("postmaster", "both", "disk")) if event.name in names), ())
         return sum(hit is machine and outcome.event.name in same for hit, outcome in self._recent(CRASHES_S)) >= CRASHES
 
-    def strike(self, event: Event) -> None:
+    def aim(self, _event: Event, primary: Machine) -> Machine:
         """The primary's host in two of three cases."""
+        return self._random.choice([primary] * 4 + self.site.others(primary))
+
+    def strike(self, event: Event) -> None:
         primary = self.site.wait_healthy(can_fail_over=True)
-        machine = self._random.choice([primary] * 4 + self.site.others(primary))
+        machine = self.aim(event, primary)
         fault = {"fault": event.name, "words": f"{event.words}: {machine.name}", "begin": self.now()}
         self.result["faults"].append(fault)
         if self._is_spared(event, machine):
             fault["skipped"] = "it has crashed too often"
             return
+        outcome, findings = self.afflict(event, machine, primary, self._random.uniform(0, LONGEST_CAUSE_S))
+        self._past.append((machine, outcome))
+        self.result["recoveries"] += outcome.recoveries
+        fault.update(end=self.now(), proof=f"on {'the primary' if machine is primary else 'a standby'}; {findings}")
+
+    def afflict(self, event: Event, machine: Machine, primary: Machine, lasts_s: float) -> tuple[Outcome, str]:
+        """Lets it happen, and judges it. Also returns what was measured, in words."""
         is_patient = event.is_failure and machine is primary and self._is_in_cooldown(primary)
         has_moved = any(outcome.recoveries for _, outcome in self._recent(COOLDOWN_S))
         is_doubted = event.is_doubted and machine is primary and has_moved
         since = self._past[-1][1].ended if self._past else self.start  # The time between events counts too.
-        outcome = endure(self.site, event, machine, self._random.uniform(0, LONGEST_CAUSE_S))
-        self._past.append((machine, outcome))
-        self.result["recoveries"] += outcome.recoveries
-        fault.update(end=self.now(), proof=f"on {'the primary' if machine is primary else 'a standby'}")
+        outcome, findings = endure(self.site, event, machine, lasts_s), []
         for route, client in self.clients.items():
             limit_s = event.target_on(route) + PATIENCE_S * (is_patient or is_doubted)
             gap_s = max(outcome.gaps_s[route], client.longest_gap(since, outcome.ended))
-            fault["proof"] = f"{fault['proof']}; longest {route} gap {gap_s:.1f} s of {limit_s:g}"
+            findings.append(f"longest {route} gap {gap_s:.1f} s of {limit_s:g}")
             if gap_s > limit_s:
-                self.late.append((f"no {route} write for {gap_s:.1f} s, not {limit_s:g}: {fault['words']}",
+                self.late.append((f"no {route} write for {gap_s:.1f} s, not {limit_s:g}: {event.words}: {machine.name}",
                                   since - self.start, self.now()))
+        return outcome, "; ".join(findings)
 
     def play(self, plan: Plan) -> None:
         """Each event once, or in rounds until the plan's time is over."""
         while True:
             for name in self._random.sample(plan.kinds, len(plan.kinds)):
-                self.strike(EVENTS[name])
+                self.strike(self.events[name])
                 if plan.seconds and self.now() >= plan.seconds:
                     return
             if not plan.seconds:
@@ -117,15 +132,14 @@ def check_applications(applications: Applications, result: dict[str, Any]) -> No
         result["reasons"]["unknown"] += [f"{name}: {doubt}" for doubt in verdict.doubts]
 
 
-def run(directory: pathlib.Path, seed: int, plan: Plan) -> dict[str, Any]:
-    """As jepsen.run.run()."""
-    if unknown := set(plan.kinds) - set(EVENTS):
-        raise SystemExit(f"no event is called {', '.join(sorted(unknown))}; there are: {', '.join(EVENTS)}")
+def run(directory: pathlib.Path, seed: int, plan: Plan, kind: type[Nemesis] = Nemesis) -> dict[str, Any]:
+    """As jepsen.run.run(), with that @kind of nemesis."""
+    if unknown := set(plan.kinds) - set(kind.events):
+        raise SystemExit(f"no event is called {', '.join(sorted(unknown))}; there are: {', '.join(kind.events)}")
     result = {**begin_result(directory, seed, plan), "postgres": choose_version()}
-    with noting(result, "unknown"), Lab() as lab:
-        site = Installation(lab)
+    with noting(result, "unknown"), Lab() as lab, kind.install(lab, plan) as site:
         clients = {route: site.client(direct=route == "direct") for route in ROUTES}
-        nemesis = Nemesis(site, clients, result)
+        nemesis = kind(site, clients, result)
         applications = Applications(site, directory, seed, nemesis.start)
         pressure, result["began_s"] = Pressure(nemesis.start), time.time()
         with noting(result, "invalid"):
