@@ -16,6 +16,7 @@ void server_release(struct server *server)
     }
     server->is_claimed = server->is_spare = false;
     server->ticket = server->serial = 0;
+    errand_close(&server->errand);
 }
 
 void server_yield(struct server *server)
@@ -23,6 +24,7 @@ void server_yield(struct server *server)
     server->is_contested = true;
     server->is_spare |= server->is_claimed;
     server->is_claimed = false;
+    errand_close(&server->errand);
 }
 
 static void on_reader_open(struct pg_session *session, void *data, const struct error *err)

@@ -5,6 +5,7 @@
 #include "base/pg_session.h"
 #include "base/resolve.h"
 #include "cluster/spec.h"
+#include "controller/act/action/errand.h"
 
 struct executor;
 
@@ -21,6 +22,8 @@ struct server {
     bool
         is_contested; /* A delegate's claim may still arrive, and end one session that has not claimed yet. */
     uint64_t claims;  /* Counts this controller's attempts, each of which ends the sessions of delegates. */
+    struct errand errand; /* It outlasts a command, and ends with the claim. */
+    bool errand_is_checkpoint;
     /* At a delegate: */
     uint64_t ticket;   /* Names the session in offers and grants; 0: it is not offered. */
     uint64_t serial;   /* Of the last grant for it. */

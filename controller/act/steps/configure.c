@@ -6,6 +6,7 @@
 
 #include "base/mutant.h"
 #include "base/pg_knock.h"
+#include "controller/act/steps/checkpointer.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/conninfo.h"
 #include "controller/act/steps/notes.h"
@@ -22,7 +23,7 @@
  * And the claimed session, which reads the same files on that signal before its next statement, shows the values.
  *
  * Only one thing does not show there: commits wait from when the checkpointer has read a list, and it may be busy. After an
- * empty one this is worth a checkpoint, also on a standby, which might be promoted next (R2, R13). Until that is done the
+ * empty one this takes a proof, also on a standby, which might be promoted next (R2, R13). Until that is done the
  * list has a space in front of it, which means nothing to PostgreSQL. So whoever finds a list without one may rely on it,
  * however the last command ended. */
 
@@ -194,8 +195,11 @@ void run_write(struct action *action, int step)
         if (!action->notes->settings[SETTING_STAMP].is_wanted && action->command.kind != COMMAND_RELEASE) {
             want(action, SETTING_STAMP, action_stamp(action, stamp, sizeof stamp));
         }
-        if (list->is_wanted && !list->is_reset && !is_unread(list->wanted) && is_unread(list->value) &&
-            !action->notes->is_list_read) {
+        if (list->is_wanted && !list->is_reset && !is_unread(list->wanted) &&
+            (is_unread(list->value) || action->command.was_empty) && !action->notes->is_list_read) {
+            if (list->value[0] != ' ') {
+                errand_close(&action->server->errand); /* It was asked about an earlier list. */
+            }
             char text[CONNINFO_SIZE + 1];
             (void)snprintf(text, sizeof text, " %s", list->wanted);
             want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, text);
@@ -245,7 +249,7 @@ static void run_await_fork(struct action *action, int step)
 
 void run_configure(struct action *action, int step)
 {
-    enum { START, FORK, ASK, SEEN, CHECKPOINT, READ };
+    enum { START, FORK, ASK, SEEN, READ };
     const struct setting_value *list = &action->notes->settings[SETTING_SYNCHRONOUS_STANDBY_NAMES];
     switch (step) {
     case START: action_call(action, run_write, FORK); return;
@@ -265,14 +269,15 @@ void run_configure(struct action *action, int step)
         for (unsigned i = 0; i < SETTING_NR; i++) {
             action->notes->settings[i].is_wanted = false;
         }
-        if (list->is_ours && list->value[0] == ' ') {
-            action_open(action, action->spec, CHECKPOINT);
-        } else {
+        /* A failover needs the proof only of its candidate, whose INSTALL finds the space. */
+        if (!list->is_ours || list->value[0] != ' ' || action->command.kind == COMMAND_FREEZE ||
+            action->command.kind == COMMAND_FORWARD) {
             action_return(action);
+        } else if (MUTANT("r2-show-believed")) {
+            action_go(action, READ);
+        } else {
+            action_call(action, run_prove_list_read, READ);
         }
-        return;
-    case CHECKPOINT:
-        action_ask(action, action->look, READ, MUTANT("r2-show-believed") ? "SELECT" : "CHECKPOINT");
         return;
     case READ:
         action->notes->is_list_read = true;

@@ -14,10 +14,9 @@
 /* The rule is in force on its primary, or on the candidate that is to be promoted (R2 step 2, R13).
  *
  * Two things a session cannot show. Whether commits wait at all is a flag that the checkpointer sets when
- * it reads the new list; when the old one was empty, only a checkpoint that was asked for later proves that
- * it did. And every walsender judges acknowledgements by its own copy of the list. Who is in it shows in
- * sync_priority; how many have to acknowledge does not, so where that grows those in a list are ended, and
- * come back with the new one. */
+ * it reads the new list; when the old one was empty, checkpointer.c proves that it did. And every walsender
+ * judges acknowledgements by its own copy of the list. Who is in it shows in sync_priority; how many have to
+ * acknowledge does not, so where that grows those in a list are ended, and come back with the new one. */
 
 /* May a walsender still be content with fewer? One that waits for nobody shows no priority either. */
 static bool demands_more(const struct action *action)
@@ -141,7 +140,7 @@ static void run_examine_candidate(struct action *action, int step)
 
 void run_install(struct action *action, int step)
 {
-    enum { START, CLAIMED, TOLD, HOLD, WRITE, OPEN, FLAG, LOOK, SEEN };
+    enum { START, CLAIMED, TOLD, HOLD, WRITE, LOOK, SEEN };
     bool is_candidate = action->record.nodes[action->command.node].frozen_epoch == action->command.epoch;
     bool was_primary = !is_candidate && action->record.recovery.step == STEP_CHOSEN;
     bool is_fenced =
@@ -191,11 +190,8 @@ void run_install(struct action *action, int step)
         } else if (is_candidate || is_fenced) { /* Or adopted as a lost group of controllers left it (R15). */
             want_unfenced(action);
         }
-        action_call(action, run_configure,
-                    action->command.was_empty && !MUTANT("r2-show-believed") ? OPEN : LOOK);
+        action_call(action, run_configure, LOOK);
         return;
-    case OPEN: action_open(action, action->spec, FLAG); return;
-    case FLAG: action_ask(action, action->look, LOOK, "CHECKPOINT"); return;
     case LOOK:
         /* This session has read the files after the postmaster, so a walsender that is younger has the new list. */
         action_ask(

@@ -8,6 +8,7 @@
 #include "cluster/stamp.h"
 #include "controller/act/steps/agent.h"
 #include "controller/act/steps/archiver.h"
+#include "controller/act/steps/checkpointer.h"
 #include "controller/act/steps/settings.h"
 #include "controller/act/steps/slot_view.h"
 #include "controller/act/steps/unblock.h"
@@ -35,6 +36,7 @@ struct notes {
     char reloaded[32];      /* The node's clock when it was last told to reload, in seconds. */
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
     bool is_archiver_held;
+    struct list_proof list_proof;
     struct agent_question agent;
     uint64_t marker;
     bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */

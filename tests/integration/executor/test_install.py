@@ -77,8 +77,62 @@ def test_r2_a_list_is_believed_after_a_checkpoint_only(servers):
         assert leader.result(order)["code"] == "OK"
 
 
+def count_checkpoints(server):
+    return (server.host.directory / "postgres.log").read_text().count("checkpoint starting")
+
+
 @pytest.mark.versions
-@pytest.mark.parametrize("kind, node, more", [("freeze", PG2, {}), ("install", PG1, {"rule": rule(PG1, [PG2])})])
+@pytest.mark.parametrize("listed", ["streams", "is away"])
+def test_r2_a_commit_that_waits_proves_a_list_without_a_checkpoint(servers, listed):
+    pg1 = servers[PG1]
+    with Leader(servers) as leader:
+        if listed == "streams":
+            leader.do("install", PG1, rule=rule(PG1, [PG2]))
+            leader.do("follow", PG2, upstream=PG1)
+        pg1.configure(synchronous_standby_names="", log_checkpoints="on")
+        before = count_checkpoints(pg1)
+        leader.do("install", PG1, rule=rule(PG1, [PG2]), was_empty=True)
+    assert count_checkpoints(pg1) == before
+    wait_for(lambda: not pg1.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"), "no commit is left")
+
+
+@pytest.mark.on_request
+def test_r2_repeated_commands_ask_for_one_checkpoint(servers):
+    pg1 = servers[PG1]
+    pg1.configure(synchronous_standby_names="")
+    checkpointer = pg1.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+    with Leader(servers) as leader:
+        os.kill(checkpointer, signal.SIGSTOP)
+        try:
+            for _ in range(2):
+                answer = leader.run("install", PG1, rule=rule(PG1, [PG2]), was_empty=True, deadline_ms=3500)
+                assert "checkpointer has not read" in answer["result"]["text"]
+            assert pg1.value("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'") == 1
+        finally:
+            os.kill(checkpointer, signal.SIGCONT)
+        leader.do("install", PG1, rule=rule(PG1, [PG2]), was_empty=True)
+
+
+def test_r2_a_freeze_leaves_the_proof_to_the_candidate(servers):
+    pg2 = servers[PG2]
+    pg2.configure(synchronous_standby_names="")
+    checkpointer = pg2.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+    with Leader(servers) as leader:
+        os.kill(checkpointer, signal.SIGSTOP)
+        try:
+            leader.freeze(PG2)
+            leader.record["nodes"][PG2]["frozen_epoch"] = 1
+            order = leader.start("install", PG2, rule=rule(PG2, [PG3]))
+            wait_for(lambda: pg2.sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'CheckpointStart'"), "it asks")
+            assert not select.select([leader.process.stdout], [], [], 0)[0]
+        finally:
+            os.kill(checkpointer, signal.SIGCONT)
+        assert leader.result(order)["code"] == "OK"
+    assert pg2.value("SHOW synchronous_standby_names").startswith("ANY 1")
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("kind, node, more", [("follow", PG2, {"upstream": PG1}), ("install", PG1, {"rule": rule(PG1, [PG2])})])
 def test_r2_who_was_cut_short_leaves_the_checkpoint_to_the_next(servers, kind, node, more):
     """Somebody has emptied the list. Then a command wrote one, and ended before the checkpointer had read it."""
     server = servers[node]
