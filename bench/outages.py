@@ -12,11 +12,12 @@ import os
 import pathlib
 import platform
 import sys
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Iterator
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "tests"))
 
+from contenders.figures import some_of  # noqa: E402
 from lab.hosts import Lab  # noqa: E402
 from lab.installation import Installation, choose_version  # noqa: E402
 from lab.outages import EVENTS, ROUTES, SPECIAL_EVENTS, Event, Outcome, endure  # noqa: E402
@@ -94,14 +95,6 @@ def print_results(events: list[Event], hosts: list[str], results: Results) -> No
           "acknowledged commit, by the primary's host.\nThe longest includes a client that lists that host first.\n")
     for row in rows:
         print(f"| {' | '.join(row)} |")
-
-
-def some_of(known: Collection[str]) -> Callable[[str], list[str]]:
-    def parse(text: str) -> list[str]:
-        if not set(text.split(",")) <= set(known):
-            raise argparse.ArgumentTypeError(f"choose from: {', '.join(known)}")
-        return text.split(",")
-    return parse
 
 
 def main() -> int:

@@ -13,7 +13,8 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
 
-from outages import HOSTS, some_of  # noqa: E402
+from contenders.figures import some_of  # noqa: E402
+from outages import HOSTS  # noqa: E402
 
 from lab.hosts import Lab  # noqa: E402
 from lab.installation import choose_version  # noqa: E402

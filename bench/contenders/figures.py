@@ -3,7 +3,7 @@ import argparse
 import os
 import platform
 import statistics
-from typing import Any, Iterable, Sequence
+from typing import Any, Callable, Collection, Iterable, Sequence
 
 from lab import postgres
 
@@ -13,6 +13,14 @@ def count_of(text: str) -> int:
     if not text.isdecimal() or int(text) < 1:
         raise argparse.ArgumentTypeError(f'"{text}" is not a whole number from 1')
     return int(text)
+
+
+def some_of(known: Collection[str]) -> Callable[[str], list[str]]:
+    def parse(text: str) -> list[str]:
+        if not set(text.split(",")) <= set(known):
+            raise argparse.ArgumentTypeError(f"choose from: {', '.join(known)}")
+        return text.split(",")
+    return parse
 
 
 def describe_machine() -> str:
