@@ -28,9 +28,8 @@ class HeavyNemesis(installed.Nemesis):
         return super().aim(event, primary) if is_repeated else primary
 
     def afflict(self, event: Event, machine: Machine, primary: Machine, lasts_s: float) -> tuple[Outcome, str]:
-        print(f"{event.name} on {machine.name}: ", end="", flush=True)
         toll = self.site.suffer(event, machine, lasts_s)
-        print(toll, flush=True)
+        print(f"{event.name} on {machine.name}: {toll}", flush=True)
         self.result["healings"].append((self.now() - toll.seconds, self.now()))
         self.result["reasons"]["invalid"] += [f"{fault}: {event.words}: {machine.name}" for fault in toll.faults]
         return toll.outcome, str(toll)

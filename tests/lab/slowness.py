@@ -21,6 +21,7 @@ SHORT_SLICE_S = 0.0002  # at one that is ahead even after its stop,
 IDLE_S = 0.016  # and at an idle one.
 SAVED_S = 0.05  # An idle process saves up its allowance for this long.
 LONGEST_STOP_S = 0.4
+REPAYMENT = 8  # A process that is ahead is up to so many times slower than it should be.
 SEARCH_S = 0.05
 UNTITLED_S = 2  # A new process may have its parent's title for so long.
 
@@ -105,18 +106,25 @@ class Limit:
             thread.join()
 
     def _hold_back(self, pid, used):
+        """It is stopped only after work that the meter counts, and in proportion. Otherwise a debt from writing pages
+        would stop the checkpointer again and again while it holds the lock on pg_control."""
+        with contextlib.suppress(PermissionError):
+            os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), -20)
         with contextlib.suppress(OSError), open(os.pidfd_open(pid), "rb", buffering=0) as process:  # Until it ends.
-            credit_s, then, pause_s = 0, time.monotonic(), 0
+            credit_s, then, pause_s = 0, time.monotonic(), SLICE_S
             while not self._ended.is_set() and self.applies(pid):
-                time.sleep(pause_s)
                 before, used, now = used, self.meter(pid), time.monotonic()
-                credit_s, then = min(SAVED_S, credit_s + now - then - (used - before) / self.rate), now
-                pause_s = SLICE_S if used > before or credit_s < 0 else min(IDLE_S, max(SLICE_S, 2 * pause_s))
-                if credit_s < 0:
+                cost_s = (used - before) / self.rate
+                credit_s, then = min(SAVED_S, credit_s + now - then - cost_s), now
+                if cost_s and credit_s < 0:
                     signal.pidfd_send_signal(process.fileno(), signal.SIGSTOP)
-                    self._ended.wait(min(LONGEST_STOP_S, SAVED_S - credit_s))
+                    self._ended.wait(min(LONGEST_STOP_S, SAVED_S - credit_s, REPAYMENT * cost_s))
                     signal.pidfd_send_signal(process.fileno(), signal.SIGCONT)
-                    pause_s = SHORT_SLICE_S if credit_s < -LONGEST_STOP_S else pause_s
+                if cost_s:
+                    pause_s = SHORT_SLICE_S if credit_s < -LONGEST_STOP_S else SLICE_S
+                else:
+                    pause_s = min(IDLE_S, 2 * pause_s)
+                time.sleep(pause_s)
 
 
 def _list_pids():
