@@ -1,6 +1,9 @@
-/* The step that corrects pgregent's own lines in postgresql.conf: limits that were chosen for another disk, and the
- * server-wide wal_sender_timeout of release 0.2.0. A line that the operator has edited stays. */
+/* The step that corrects pgregent's own lines in postgresql.conf: limits that were chosen for another disk or
+ * capped by release 0.4.0, and the server-wide wal_sender_timeout of release 0.2.0. A line that the operator has
+ * edited stays. */
 #include "setup/postgres/retention.h"
+
+enum { FORMER_CAP_MB = 10240 };
 
 /* Its line, if the block still has it and it is in force. Otherwise NULL. */
 static const char *find_own_line(const struct setup *setup, struct session *session, const char *file,
@@ -30,7 +33,8 @@ static json_t *find_changes(const struct setup *setup, struct session *session, 
     } limits[] = {{"wal_keep_size", fitting.keep_mb}, {"max_slot_wal_keep_size", fitting.slot_mb}};
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         long now_mb = session_number(session, limits[i].name);
-        if (limits[i].mb > 0 && now_mb > limits[i].mb && now_mb > disk.room_mb * 3 / 4 &&
+        const bool is_too_high = limits[i].mb > 0 && now_mb > limits[i].mb && now_mb > disk.room_mb * 3 / 4;
+        if ((is_too_high || (now_mb == FORMER_CAP_MB && limits[i].mb > now_mb)) &&
             find_own_line(setup, session, file, limits[i].name) != NULL) {
             (void)json_object_set_new(changes, limits[i].name, json_string(retention_format(limits[i].mb)));
         }
@@ -66,7 +70,7 @@ static bool plan_refit(struct setup *setup)
             plan_add(setup, "Remove %s from %s, because it cuts slow consumers of WAL.", name,
                      setup->host.config_file);
         } else {
-            plan_add(setup, "Lower %s to %s, which fits this disk.", name, json_string_value(value));
+            plan_add(setup, "Set %s to %s, which fits this disk.", name, json_string_value(value));
         }
     }
     return json_object_size(changes) > 0;

@@ -5,21 +5,18 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-enum { STEP_MB = 64, GB = 1024, KEEP_MOST_MB = 2 * GB, STANDBY_SLOT_MOST_MB = 10 * GB };
+enum { STEP_MB = 64, GB = 1024, KEEP_MOST_MB = 2 * GB };
 
 static long round_down(long mb)
 {
     return mb < STEP_MB ? STEP_MB : mb - mb % (mb < 4L * GB ? STEP_MB : GB);
 }
 
-/* The two limits overlap, so half of the room stays for the data. A standby that is too far behind is cloned, but a
- * consumer loses changes, and therefore gets all that the disk allows. */
+/* The two limits overlap, so half of the room stays for the data. A slot retains WAL only while its standby or consumer
+ * is behind, but wal_keep_size always does, and every rewind and crash recovery pays for that. */
 struct retention retention_choose(const struct wal_disk *disk)
 {
     long keep_mb = round_down(disk->room_mb / 8), slot_mb = round_down(disk->room_mb / 2);
-    if (!disk->has_consumers && slot_mb > STANDBY_SLOT_MOST_MB) {
-        slot_mb = STANDBY_SLOT_MOST_MB;
-    }
     return (struct retention){.keep_mb = keep_mb < KEEP_MOST_MB ? keep_mb : KEEP_MOST_MB,
                               .slot_mb = disk->retained_mb > slot_mb / 2 ? -1 : slot_mb};
 }
@@ -44,11 +41,9 @@ struct wal_disk retention_measure(const struct setup *setup, struct session *ses
         .room_mb = (long)(disk.f_bavail * disk.f_frsize >> 20) - session_number(session, "max_wal_size") +
                    ask_number(session, "SELECT sum(size)::bigint >> 20 FROM pg_ls_waldir()"),
         .retained_mb = ask_number(
-            session, "SELECT max(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()"
-                     " ELSE pg_current_wal_lsn() END - restart_lsn)::bigint >> 20 FROM pg_replication_slots"),
-        .has_consumers =
-            session_holds(session, "current_setting('wal_level') = 'logical' OR EXISTS (SELECT"
-                                   " FROM pg_replication_slots WHERE slot_name NOT LIKE 'pgregent%')")};
+            session,
+            "SELECT max(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()"
+            " ELSE pg_current_wal_lsn() END - restart_lsn)::bigint >> 20 FROM pg_replication_slots")};
 }
 
 const char *retention_format(long mb)

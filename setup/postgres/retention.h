@@ -5,9 +5,8 @@
 #include "setup/postgres/server.h"
 
 struct wal_disk {
-    long room_mb;       /* What pg_wal could grow to, less max_wal_size. */
-    long retained_mb;   /* By the slot that is furthest behind. */
-    bool has_consumers; /* It has slots that are not pgregent's, or wal_level is logical. */
+    long room_mb;     /* What pg_wal could grow to, less max_wal_size. */
+    long retained_mb; /* By the slot that is furthest behind. */
 };
 
 struct retention {

@@ -15,10 +15,9 @@ static void test_limits_fit_the_disk_and_spare_consumers(void **state)
         struct wal_disk disk;
         const char *keep, *slot;
     } cases[] = {
-        {{.room_mb = 500000}, "2GB", "10GB"},
-        {{.room_mb = 500000, .has_consumers = true}, "2GB", "244GB"},
-        {{.room_mb = 500000, .retained_mb = 30000, .has_consumers = true}, "2GB", "244GB"},
-        {{.room_mb = 50000, .retained_mb = 30000, .has_consumers = true}, "2GB", NULL},
+        {{.room_mb = 500000}, "2GB", "244GB"},
+        {{.room_mb = 500000, .retained_mb = 30000}, "2GB", "244GB"},
+        {{.room_mb = 50000, .retained_mb = 30000}, "2GB", NULL},
         {{.room_mb = 7000}, "832MB", "3456MB"},
         {{.room_mb = -300}, "64MB", "64MB"},
     };
