@@ -8,7 +8,7 @@
 #define ARCHIVE_READER_OPTION " --read-archive "
 
 /* Reason codes. */
-#define ARCHIVE_CATCHING_UP "catching_up"
-#define ARCHIVE_UNREADABLE  "archive_unreadable"
+#define REASON_CATCHING_UP        "catching_up"
+#define REASON_ARCHIVE_UNREADABLE "archive_unreadable"
 
 #endif

@@ -40,7 +40,7 @@ static json_t *describe_server(const struct node_spec *node)
                      node_replication_host(node), "replication_port", (int)node_replication_port(node));
 }
 
-static json_t *compose_arguments(const struct hook_context *context, const struct node_spec *node)
+json_t *agent_hook_compose_arguments(const struct hook_context *context, const struct node_spec *node)
 {
     json_t *timelines = json_array();
     for (unsigned i = 0; i < context->n_timelines; i++) {
@@ -228,7 +228,7 @@ struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const
             .epoch = context->epoch,
             .stamp = is_check ? NULL : context->stamp,
             .system_identifier = context->system_identifier,
-            .arguments = compose_arguments(context, node),
+            .arguments = agent_hook_compose_arguments(context, node),
             .timeout_ms = is_check ? limit_check_ms(context, i) : context->deadline_ms,
         };
         hook->calls[i].data = hook;

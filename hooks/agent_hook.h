@@ -2,6 +2,8 @@
 #ifndef HOOKS_AGENT_HOOK_H
 #define HOOKS_AGENT_HOOK_H
 
+#include <jansson.h>
+
 #include "hooks/environment.h"
 #include "hooks/runner.h"
 
@@ -14,5 +16,8 @@ struct agent_hook *agent_hook_start(struct hook_run *run, uv_loop_t *loop, const
                                     hook_run_cb cb);
 
 void agent_hook_cancel(struct agent_hook *hook);
+
+/* The arguments of a request to the agent of @node. */
+json_t *agent_hook_compose_arguments(const struct hook_context *context, const struct node_spec *node);
 
 #endif

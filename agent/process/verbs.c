@@ -20,6 +20,7 @@
 #include "agent/worker/admit.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
+#include "agent/worker/backoff.h"
 #include "agent/worker/certificates.h"
 #include "agent/worker/clone.h"
 #include "agent/worker/configure.h"
@@ -28,6 +29,7 @@
 #include "agent/worker/journal.h"
 #include "agent/worker/last_wal.h"
 #include "agent/worker/node.h"
+#include "agent/worker/primary.h"
 #include "agent/worker/rewind.h"
 #include "agent/worker/rollback.h"
 #include "agent/worker/server.h"
@@ -37,6 +39,7 @@
 #include "base/json_stream.h"
 #include "cluster/archive_reader.h"
 #include "cluster/repository.h"
+#include "cluster/slot_names.h"
 
 enum {
     TIMEOUT_MOST_MS = 7 * 86400000,
@@ -57,6 +60,14 @@ static void verb_start(struct job *job)
     }
     server_start(job);
     clone_remove_leftovers(job);
+}
+
+static void verb_rejoin_when_due(struct job *job)
+{
+    backoff_require_due(job);
+    job->on_try_later = backoff_note_waiting_rewind;
+    verb_rejoin(job);
+    backoff_forget(job->config);
 }
 
 static void verb_archive(struct job *job)
@@ -81,7 +92,7 @@ static const struct verb {
     {"fence", verb_fence, CHANGES},
     {"demote", verb_demote, CHANGES},
     {"start", verb_start, CHANGES},
-    {"rejoin", verb_rejoin, CHANGES},
+    {"rejoin", verb_rejoin_when_due, CHANGES},
     {"reclone", verb_reclone, CHANGES},
     {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
@@ -280,6 +291,19 @@ void worker_main(void)
     job_finish(&job);
 }
 
+/* The leader advances the slot while the copy runs, and drops it when the new node streams. A failure here shows in the
+ * copy too, or only leaves the node with what wal_keep_size retains. */
+static void reserve_wal(struct job *job)
+{
+    struct primary primary;
+    char *slot = TEXT(JOIN_SLOT_PREFIX "%s", job->node);
+    for (char *c = slot; (c = strchr(c, '-')) != NULL;) {
+        *c = '_';
+    }
+    primary_choose_login(job, &primary);
+    free(primary_ask(job, &primary, TEXT(SLOT_RESERVE_SQL, slot)));
+}
+
 void worker_join(const struct agent_config *config, const char *text)
 {
     static struct job job = {.is_joining = true};
@@ -296,6 +320,7 @@ void worker_join(const struct agent_config *config, const char *text)
     read_request(&job, request);
     node_locate(&job);
     take_lock(&job, true);
+    reserve_wal(&job);
     clone_for_joiner(&job);
     job_finish(&job);
 }

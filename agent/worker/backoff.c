@@ -12,7 +12,13 @@
 
 #define BACKOFF_FILE "backoff"
 
-enum { FIRST_PAUSE_S = 5, PAUSE_FACTOR = 4, LONGEST_PAUSE_S = 1800, COPIES_PER_PAUSE_MAX = 4 };
+enum {
+    FIRST_PAUSE_S = 5,
+    PAUSE_FACTOR = 4,
+    LONGEST_PAUSE_S = 1800,
+    COPIES_PER_PAUSE_MAX = 4,
+    REWIND_PAUSE_FACTOR = 20
+};
 
 uint64_t backoff_pause_s(uint64_t failures, uint64_t took_s)
 {
@@ -37,14 +43,16 @@ static json_t *read_failures(const struct job *job)
     return state;
 }
 
-void backoff_note_failure(struct job *job)
+/* A rewind gets its second attempt at once, and pauses hardly at all while its attempts cost little. */
+static void note_failure(struct job *job, bool is_rewind)
 {
-    if (!job->backs_off) {
-        return;
-    }
     json_t *last = read_failures(job);
-    uint64_t failures = json_count_at(last, "failures") + 1;
-    uint64_t pause_s = backoff_pause_s(failures, (clock_now_ms() - job->started_ms) / 1000);
+    const uint64_t failures = json_count_at(last, "failures") + 1,
+                   took_s = (clock_now_ms() - job->started_ms) / 1000;
+    uint64_t pause_s = backoff_pause_s(failures, took_s);
+    if (is_rewind && (failures == 1 || pause_s > REWIND_PAUSE_FACTOR * took_s)) {
+        pause_s = failures == 1 ? 0 : REWIND_PAUSE_FACTOR * took_s;
+    }
     json_t *state = json_pack("{s:I, s:I, s:I, s:I, s:o*, s:o}", "epoch", (json_int_t)job->epoch, "failures",
                               (json_int_t)failures, "time", (json_int_t)time(NULL), "pause",
                               (json_int_t)pause_s, "cause", json_printable(job->problem.message), "problem",
@@ -52,6 +60,20 @@ void backoff_note_failure(struct job *job)
     (void)json_dump_file(state, TEXT("%s/" BACKOFF_FILE, job->config->state_dir), 0);
     json_decref(state);
     json_decref(last);
+}
+
+void backoff_note_failure(struct job *job)
+{
+    if (job->backs_off) {
+        note_failure(job, false);
+    }
+}
+
+void backoff_note_waiting_rewind(struct job *job)
+{
+    if (job->phase != NULL && strcmp(job->phase, "rewinding") == 0) {
+        note_failure(job, true);
+    }
 }
 
 void backoff_require_due(struct job *job)
@@ -63,8 +85,8 @@ void backoff_require_due(struct job *job)
     if (passed_s < pause_s) {
         /* Release 0.2.0 wrote only "cause". */
         struct problem cause = problem_decode(json_object_get(state, "problem"));
-        cause.message =
-            PHRASE("%.160s (next copy in %" PRIu64 " s)", json_text_at(state, "cause"), pause_s - passed_s);
+        cause.message = PHRASE("%.160s (next %s in %" PRIu64 " s)", json_text_at(state, "cause"),
+                               strcmp(job->verb, "rejoin") == 0 ? "attempt" : "copy", pause_s - passed_s);
         job_try_later(job, cause);
     }
     json_decref(state);

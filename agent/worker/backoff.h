@@ -8,6 +8,9 @@
 /* Counts the job's failure if job->backs_off. For job->on_failure. */
 void backoff_note_failure(struct job *job);
 
+/* Counts a failure of `rejoin`, once it has begun to list the primary's files. For job->on_try_later. */
+void backoff_note_waiting_rewind(struct job *job);
+
 /* Fails the job with the cause of the last failure, unless the next copy is due. */
 void backoff_require_due(struct job *job);
 

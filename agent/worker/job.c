@@ -136,6 +136,9 @@ __attribute__((noreturn)) static void fail(struct job *job, enum agent_code code
         job->code = code;
         problem_keep(&job->problem, problem);
         job_say_problem(job, problem);
+        if (code == AGENT_TRY_LATER && job->on_try_later != NULL) {
+            job->on_try_later(job);
+        }
         if (job->on_failure != NULL) {
             char output[sizeof job->output];
             (void)memcpy(output, job->output, sizeof output);

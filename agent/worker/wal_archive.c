@@ -1,21 +1,21 @@
 #include "agent/worker/wal_archive.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/backup/pgbackrest.h"
 #include "agent/settings.h"
 #include "agent/worker/primary.h"
 #include "agent/worker/server.h"
 #include "agent/worker/wal.h"
-#include "agent/worker/wal_reader.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/archive_reader.h"
 #include "cluster/passwords.h"
+#include "cluster/repository.h"
 
 enum { STALL_MS = 60000 };
 
@@ -35,18 +35,25 @@ char *wal_archive_ask_oldest(struct job *job, char ret_error[PHRASE_SIZE])
 {
     return ask(job,
                "SELECT name FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name ~ '^[0-9A-F]{24}$'"
-               " ORDER BY substr(name, 9) COLLATE \"C\" LIMIT 1",
+               " AND NOT pg_is_in_recovery() ORDER BY substr(name, 9) COLLATE \"C\" LIMIT 1",
                ret_error);
 }
 
 /* --- Which archive */
 
+/* The definition of the repository in use, or NULL. */
+static json_t *load_repository(const struct job *job)
+{
+    char id[REPOSITORY_ID_SIZE];
+    (void)file_head(TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir), id, sizeof id);
+    return json_load_file(TEXT("%s/" BACKUP_DIRECTORY "/%s.json", job->config->state_dir, id), 0, NULL);
+}
+
 /* A controller that may not clear restore_command could not attach the node. The primary's agent grants that right. */
 static json_t *find_backups(struct job *job)
 {
-    char id[REPOSITORY_ID_SIZE], error[PHRASE_SIZE];
-    (void)file_head(TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir), id, sizeof id);
-    json_t *definition = store_read_definition(job->config, id);
+    char error[PHRASE_SIZE];
+    json_t *definition = load_repository(job);
     if (definition == NULL) {
         return NULL;
     }
@@ -160,16 +167,15 @@ static int run_source(struct job *job, const json_t *source, const char *name, c
         job_require(job, path_sync(draft) && rename(draft, path) == 0, "write", path);
         return 0;
     }
-    char id[REPOSITORY_ID_SIZE];
-    (void)file_head(TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir), id, sizeof id);
-    const struct repository keys = {.definition = store_read_definition(job->config, id)};
-    if (status == PROGRAM_STOPPED) {
-        (void)text_format(ret_error, PHRASE_SIZE, "nothing of %s has arrived for %d s", name,
-                          STALL_MS / 1000);
-    } else if (*pgbackrest_find_error(&keys, program.output, ret_error) == '\0') {
-        (void)text_format(ret_error, PHRASE_SIZE, "restore_command exited with %d for %s", status, name);
-    }
-    json_decref(keys.definition);
+    json_t *definition = load_repository(job);
+    repository_hide_secrets(definition, program.output);
+    json_decref(definition);
+    const char *said = strstr(program.output, "ERROR: [");
+    said = said != NULL ? text_after(said, "]: ") : last_lines(program.output, 1);
+    said = status == PROGRAM_STOPPED ? "nothing has arrived for a minute"
+           : *said == '\0'           ? "the command failed without a message"
+                                     : said;
+    (void)text_format(ret_error, PHRASE_SIZE, "%s: %.*s", name, (int)strcspn(said, "\n"), said);
     (void)unlink(draft);
     return status;
 }
@@ -204,7 +210,7 @@ bool wal_archive_fetch(struct job *job, const char *segment_name, const char *pa
         source != NULL ? wal_archive_get(job, source, segment_name, path, error) : FETCH_MISSING;
     if (outcome == FETCH_FAILED) {
         job_try_later(job,
-                      PROBLEM(.code = ARCHIVE_UNREADABLE,
+                      PROBLEM(.code = REASON_ARCHIVE_UNREADABLE,
                               .message = PHRASE("cannot read the WAL archive: %s", error),
                               .hint = "Check the archive. To do without it, run \"pgregent node reclone\"."));
     }
@@ -212,6 +218,13 @@ bool wal_archive_fetch(struct job *job, const char *segment_name, const char *pa
 }
 
 /* --- The reader */
+
+bool wal_archive_is_open(const char *directory, uint32_t timeline)
+{
+    char command[SETTING_VALUE_SIZE];
+    return strstr(settings_find(TEXT("%s/" AUTO_CONF, directory), "restore_command", command),
+                  TEXT(ARCHIVE_READER_OPTION "%" PRIu32 " ", timeline)) != NULL;
+}
 
 /* Writes the reader's order, and returns its restore_command. NULL: there is no archive. */
 static char *prepare_reader(struct job *job, const char *directory, uint32_t timeline,
@@ -237,7 +250,7 @@ static char *prepare_reader(struct job *job, const char *directory, uint32_t tim
                 "write", path);
     free(text);
     json_decref(order);
-    if (!wal_reader_is_open(directory, timeline)) {
+    if (!wal_archive_is_open(directory, timeline)) {
         (void)unlink(TEXT("%s/" READER_REPORT, state_dir));
     }
     return text_format(ret_command, PATH_MAX, "'%s'" ARCHIVE_READER_OPTION "%u '%s' %%f %%p", program,
@@ -258,7 +271,7 @@ void wal_archive_open(struct job *job, const char *directory, uint32_t primary_t
 static json_t *read_report(const struct job *job)
 {
     json_t *report = json_load_file(TEXT("%s/" READER_REPORT, job->config->state_dir), 0, NULL);
-    if (!wal_reader_is_open(job->data, (uint32_t)json_count_at(report, "timeline"))) {
+    if (!wal_archive_is_open(job->data, (uint32_t)json_count_at(report, "timeline"))) {
         json_decref(report);
         return json_object();
     }
@@ -276,6 +289,7 @@ bool wal_archive_lacks(const struct job *job)
 void verb_read_archive(struct job *job)
 {
     char command[PATH_MAX];
+    job->stamp_text = "-"; /* The login is chosen as in a repair, which needs one. */
     if (*job->place != '\0' &&
         prepare_reader(job, job->place, (uint32_t)json_count_at(job->arguments, "timeline"), command) !=
             NULL) {

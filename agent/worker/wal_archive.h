@@ -32,13 +32,21 @@ void verb_read_archive(struct job *job);
 
 /* --- For the reader. A source is {"stanza": …} for pgregent's backups, or {"command": …}. */
 
+/* In state_dir. wal_archive.c writes the first. The reader writes the second: "timeline"; "kept_from", the number of the
+ * primary's oldest segment; and "lacks" or "error" after a failure. */
+#define READER_ORDER  "archive-reader.json"
+#define READER_REPORT "archive-report.json"
+
+/* Does postgresql.auto.conf in @directory name the reader for @timeline? */
+bool wal_archive_is_open(const char *directory, uint32_t timeline);
+
 enum fetch_outcome { FETCH_DONE, FETCH_MISSING, FETCH_FAILED };
 
 /* @path exists only after FETCH_DONE. */
 enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const char *name, const char *path,
                                    char ret_error[PHRASE_SIZE]);
 
-/* The name of the oldest segment in the primary's pg_wal. NULL: see @ret_error. The caller frees it. */
+/* The name of the oldest segment in the primary's pg_wal; "" if it is a standby by now. NULL: see @ret_error. The caller frees it. */
 char *wal_archive_ask_oldest(struct job *job, char ret_error[PHRASE_SIZE]);
 
 #endif

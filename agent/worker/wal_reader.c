@@ -11,11 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "agent/settings.h"
 #include "agent/worker/wal.h"
 #include "agent/worker/wal_archive.h"
 #include "base/json_stream.h"
-#include "cluster/archive_reader.h"
 
 /* On the disk of the WAL, so that a segment is handed over by a rename. */
 #define SPOOL "pg_wal/pgregent_archive"
@@ -36,13 +34,6 @@ struct reader {
     struct position at; /* Of the segment that PostgreSQL asks for. */
     struct wal wal;
 };
-
-bool wal_reader_is_open(const char *directory, uint32_t timeline)
-{
-    char command[SETTING_VALUE_SIZE];
-    return strstr(settings_find(TEXT("%s/" AUTO_CONF, directory), "restore_command", command),
-                  TEXT(ARCHIVE_READER_OPTION "%" PRIu32 " ", timeline)) != NULL;
-}
 
 /* The segment in which a timeline ends is read from the next one, which has a copy of its first part. */
 bool wal_reader_admits(const char *history, uint32_t timeline, uint32_t of, uint64_t segment,
@@ -191,7 +182,7 @@ static bool await_fetcher(const struct reader *reader)
         (void)signal(SIGCHLD, SIG_DFL);
         run_fetcher(reader, parent);
     }
-    while (fetcher > 0 && wal_reader_is_open(".", reader->timeline)) {
+    while (fetcher > 0 && wal_archive_is_open(".", reader->timeline)) {
         if (waitpid(fetcher, NULL, WNOHANG) != 0) {
             return true;
         }
@@ -211,7 +202,7 @@ int wal_reader_main(char *const *arguments)
     reader.wal.segment_bytes = json_count_at(reader.order, "segment_bytes");
     reader.at = parse_name(reader.name, reader.wal.segment_bytes);
     if (reader.wal.segment_bytes == 0 || reader.at.timeline == 0 ||
-        !wal_reader_is_open(".", reader.timeline) || !admits(&reader, reader.at) || is_at_hand(&reader)) {
+        !wal_archive_is_open(".", reader.timeline) || !admits(&reader, reader.at) || is_at_hand(&reader)) {
         return 1;
     }
     const char *spooled = TEXT(SPOOL "/%s", reader.name);

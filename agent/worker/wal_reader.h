@@ -13,14 +13,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* In state_dir. wal_archive.c writes the first. The reader writes the second: "timeline"; "kept_from", the number of the
- * primary's oldest segment; and "lacks" or "error" after a failure. */
-#define READER_ORDER  "archive-reader.json"
-#define READER_REPORT "archive-report.json"
-
-/* Does postgresql.auto.conf in @directory name the reader for @timeline? */
-bool wal_reader_is_open(const char *directory, uint32_t timeline);
-
 /* Would a server on @timeline, with the text @history, read that @segment from a file of the timeline @of? */
 bool wal_reader_admits(const char *history, uint32_t timeline, uint32_t of, uint64_t segment,
                        uint64_t segment_bytes);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/pg_conninfo.h"
+#include "controller/act/steps/catch_up.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/configure.h"
 #include "controller/act/steps/freeze.h"
@@ -98,10 +99,11 @@ static void run_locate(struct action *action, int step)
 /* Fails with result.diverged if what the standby holds does not lead to its upstream. */
 static void run_verify(struct action *action, int step)
 {
-    enum { START, IDENTIFIED, REACHED, LEARNT, LOCATED, EXAMINED, JUDGED, ASKED };
+    enum { START, IDENTIFIED, REACHED, LEARNT, LOCATED, EXAMINED, JUDGED, ASKED, OFFERED };
     const struct record *record = &action->record;
     const struct position *held = &action->result.position;
     const struct setting_value *archive = &action->notes->settings[SETTING_RESTORE_COMMAND];
+    struct archive_offer *offer = &action->notes->archive;
     struct delayed *it = &action->notes->delayed;
     char lsn[LSN_TEXT_SIZE];
     switch (step) {
@@ -131,7 +133,15 @@ static void run_verify(struct action *action, int step)
     case JUDGED: ask_for_gap(action, held->lsn, ASKED); return;
     case ASKED:
         it->needs_archive = action_true(action, 0, 0);
-        if (it->needs_archive && !archive->is_set) {
+        offer->has_own_command = archive->is_set && !is_archive_reader(archive->value);
+        if (it->needs_archive) {
+            action_call(action, run_ask_for_archive, OFFERED);
+        } else {
+            action_return(action);
+        }
+        return;
+    case OFFERED:
+        if (offer->lacks_wal || (offer->command[0] == '\0' && !offer->has_own_command)) {
             action_report(
                 action, ERR_REFUSED,
                 PROBLEM(.code = "needs_clone",
@@ -220,14 +230,16 @@ void run_follow_delayed(struct action *action, int step)
         }
         return;
     case POINTED:
-        if (must_avoid_archive(action)) { /* The core repeats a command that timed out. */
+        if (action->notes->archive.command[0] != '\0') {
+            action_call(action, run_catch_up, WAIT);
+        } else if (must_avoid_archive(action)) { /* The core repeats a command that timed out. */
             action_fail(
                 action, ERR_TIMEOUT,
                 "it is a delayed standby and connects to %s once it has replayed the WAL that it has; "
                 "its restore_command is off until then",
                 upstream_name(action));
         } else {
-            action_call(action, run_unfreeze_archive, WAIT);
+            action_call(action, run_restore_own_command, WAIT);
         }
         return;
     case WAIT:

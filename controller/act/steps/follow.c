@@ -5,6 +5,7 @@
 
 #include "base/mutant.h"
 #include "base/pg_conninfo.h"
+#include "controller/act/steps/catch_up.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/commands.h"
 #include "controller/act/steps/configure.h"
@@ -82,14 +83,31 @@ static bool waits_for_a_lost_one(const struct action *action)
            (held.timeline != its.parent || held.lsn <= its.switch_lsn);
 }
 
-/* It may ask for ever. Either for WAL that was removed: it was away for long, or its new primary is a clone itself,
- * and there is no archive, or none that it may use: see run_open_archive(). Or because it followed a candidate that was
+/* Its primary has removed the WAL that it needs next. Without an agent, it may use its own restore_command only on the
+ * primary's timeline: see run_open_archive(). */
+static void run_find_archive(struct action *action, int step)
+{
+    enum { START, OFFERED };
+    const struct archive_offer *it = &action->notes->archive;
+    if (step == START) {
+        action_call(action, run_ask_for_archive, OFFERED);
+    } else if (it->lacks_wal) {
+        refuse_without_a_clone(action, "has removed WAL that this standby needs, and the archive lacks it");
+    } else if (it->command[0] == '\0' && !it->has_own_command) {
+        refuse_without_a_clone(action, "has already removed WAL that this standby needs");
+    } else {
+        action_return(action);
+    }
+}
+
+/* It may ask for ever. Either for WAL that was removed: it was away for long, or its new primary is a clone itself.
+ * Or because it followed a candidate that was
  * lost, and has nothing of that one's WAL, but its history file, which pg_rewind does not see. PostgreSQL sticks to the
  * latest timeline that it knows, or those that descend from it (xlogrecovery.c, rescanLatestTimeLine()), and fetches no file that it has
  * (walreceiver.c, WalRcvFetchTimeLineHistoryFiles()), though the next candidate gave the same number (R10). */
 static void run_examine_supply(struct action *action, int step)
 {
-    enum { START, SEEN, COMPARE, PASSED_OVER, ASK, ASKED };
+    enum { START, SEEN, COMPARE, PASSED_OVER, ASK, ASKED, DONE };
     bool is_there = action->result.position.timeline == action->notes->timeline;
     uint32_t newest;
     switch (step) {
@@ -102,6 +120,7 @@ static void run_examine_supply(struct action *action, int step)
         return;
     case SEEN:
         newest = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
+        action->notes->archive.has_own_command = is_there && action_true(action, 0, 0);
         if (newest > action->notes->timeline) {
             refuse_without_a_clone(action, "does not have the timeline that this standby waits for");
         } else if (newest == action->notes->timeline && !is_there) {
@@ -109,8 +128,6 @@ static void run_examine_supply(struct action *action, int step)
         } else if (newest > action->result.position.timeline &&
                    !record_contains(&action->record, action->notes->timeline, (struct position){newest, 0})) {
             action_ask(action, action->server->session, PASSED_OVER, "TIMELINE_HISTORY %" PRIu32, newest);
-        } else if (is_there && action_true(action, 0, 0)) {
-            action_return(action);
         } else {
             action_go(action, ASK);
         }
@@ -136,11 +153,12 @@ static void run_examine_supply(struct action *action, int step)
         return;
     case ASKED:
         if (action_true(action, 0, 0)) {
-            refuse_without_a_clone(action, "has already removed WAL that this standby needs");
+            action_call(action, run_find_archive, DONE);
         } else {
             action_return(action);
         }
         return;
+    case DONE: action_return(action); return;
     default: return;
     }
 }
@@ -154,7 +172,9 @@ static void run_open_archive(struct action *action, int step)
     const struct setting_value *it = &action->notes->settings[SETTING_RESTORE_COMMAND];
     switch (step) {
     case START:
-        if (it->is_ours && it->value[0] == '\0') {
+        if (action->notes->archive.command[0] != '\0') {
+            action_call(action, run_catch_up, DONE);
+        } else if (it->is_ours && (it->value[0] == '\0' || is_archive_reader(it->value))) {
             action_ask(action, action->server->session, SEEN, "IDENTIFY_SYSTEM"); /* What it has replayed. */
         } else {
             action_return(action);
@@ -162,7 +182,7 @@ static void run_open_archive(struct action *action, int step)
         return;
     case SEEN:
         if (strtoul(action_text(action, 0, 1), NULL, 10) == action->notes->timeline) {
-            action_call(action, run_unfreeze_archive, DONE);
+            action_call(action, run_restore_own_command, DONE);
         } else {
             action_wait(action, POLL_MS, START,
                         "it has not reached the primary's timeline; see its PostgreSQL log");
@@ -211,6 +231,8 @@ void run_follow(struct action *action, int step)
         ASK,
         ASK_FOR_GAP,
         CONFIRMED,
+        GAP,
+        GAP_LEARNT,
         FROZEN,
         EXAMINED,
         REACHED,
@@ -277,15 +299,21 @@ void run_follow(struct action *action, int step)
                    "SELECT EXISTS (SELECT FROM pg_stat_replication WHERE application_name = '%s')", name);
         return;
     case ASK_FOR_GAP: /* Then it catches up from its archive, which a freeze would take from it. */
-        ask_for_gap(action, action->result.position.lsn, CONFIRMED);
+        ask_for_gap(action, action->result.position.lsn, GAP);
         return;
     case CONFIRMED:
+    case GAP:
         if (action_true(action, 0, 0)) {
             (void)snprintf(action->notes->slot, sizeof action->notes->slot, "%.63s", slot_in_use);
-            action_call(action, run_lineage, POINT);
+            action_call(action, run_lineage, step == GAP ? GAP_LEARNT : POINT);
         } else {
             action_call(action, run_freeze, FROZEN);
         }
+        return;
+    case GAP_LEARNT:
+        action->notes->archive.has_own_command =
+            !is_archive_reader(action->notes->settings[SETTING_RESTORE_COMMAND].value);
+        action_call(action, run_find_archive, POINT);
         return;
     case FROZEN:
         /* Whoever got its place since this primary was chosen is a copy of it. */

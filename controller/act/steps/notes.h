@@ -22,6 +22,14 @@ struct delayed {
     char why[128];      /* How it diverged. */
 };
 
+/* What the agent of a standby that lacks WAL has said: see catch_up.h. */
+struct archive_offer {
+    bool has_own_command;        /* The standby is on its primary's timeline, and has a restore_command. */
+    char command[CONNINFO_SIZE]; /* The reader; "": there is no archive. */
+    bool lacks_wal;              /* The reader has not found what the standby needs next. */
+    char error[TEXT_SIZE];       /* Why it cannot read. */
+};
+
 struct notes {
     struct setting_value settings[SETTING_NR];
     struct stamp stamp;   /* As found. See action_place(). */
@@ -43,8 +51,10 @@ struct notes {
     uint32_t timeline;        /* The source's; its ancestors are in record.timelines then. */
     uint64_t end;             /* Of what the source had on disk when it was asked for its timelines. */
     bool was_admitted;        /* For REJOIN: a FOLLOW has ended the node's former walsenders meanwhile. */
+    bool is_spread;           /* For REJOIN: the checkpoint of a clone. */
     bool has_superuser_login; /* See run_examine_login(). */
     struct delayed delayed;
+    struct archive_offer archive;
     bool syncs_slots;               /* sync_replication_slots is on, so primary_conninfo needs a dbname. */
     char slot[SLOT_NAME_SIZE];      /* See run_admit(). */
     char slot_list[SLOT_LIST_SIZE]; /* See run_hold_consumers(). */

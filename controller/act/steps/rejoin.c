@@ -14,6 +14,7 @@
 #include "controller/act/steps/hooks.h"
 #include "controller/act/steps/notes.h"
 #include "controller/act/steps/settings.h"
+#include "controller/act/steps/slots.h"
 
 /* A node that diverged, or that was the primary, needs its files put right by somebody on its host (R11): the
  * hooks `rejoin` (pg_rewind) and `reclone` (pg_basebackup), which start it as a standby afterwards. It comes
@@ -157,7 +158,7 @@ static bool has_succeeded(struct action *action)
 
 void run_rejoin(struct action *action, int step)
 {
-    enum { START, OPENED, LOOK, CHECKPOINT, RUN, RAN, END, ENDED, DONE };
+    enum { START, OPENED, LOOK, CHECKPOINT, RESERVE, RUN, RAN, END, ENDED, DONE };
     const struct command *command = &action->command;
     const char *upstream = action->record.nodes[command->upstream].spec.name;
     char name[64];
@@ -190,9 +191,10 @@ void run_rejoin(struct action *action, int step)
                             upstream, action_text(action, 0, STAMP), command->epoch),
                         .detail = "No files were changed.", .hint = "Check where that address leads."));
         } else if (!needs_checkpoint(action)) {
-            start_repair(action, !action_true(action, 0, MAY_BE_FAST), RAN);
+            action->notes->is_spread = !action_true(action, 0, MAY_BE_FAST);
+            action_go(action, RESERVE);
         } else if (action_true(action, 0, MAY_BE_FAST)) {
-            action_ask(action, action->look, RUN, "CHECKPOINT");
+            action_ask(action, action->look, RESERVE, "CHECKPOINT");
         } else {
             action_report(
                 action, ERR_REFUSED,
@@ -202,7 +204,8 @@ void run_rejoin(struct action *action, int step)
                         .hint = "If its disk can take the load, run CHECKPOINT there."));
         }
         return;
-    case RUN: start_repair(action, false, RAN); return;
+    case RESERVE: action_call(action, run_reserve_wal, RUN); return;
+    case RUN: start_repair(action, action->notes->is_spread, RAN); return;
     case RAN:
         /* Its former walsender may not have noticed yet. It has reported what the new files may lack, and would count
          * again as soon as the node is on the list (R9). But after a FOLLOW the name belongs to the new connection,

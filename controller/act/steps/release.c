@@ -1,5 +1,6 @@
 #include <assert.h>
 
+#include "controller/act/steps/catch_up.h"
 #include "controller/act/steps/claim.h"
 #include "controller/act/steps/commands.h"
 #include "controller/act/steps/configure.h"
@@ -33,7 +34,7 @@ void run_release(struct action *action, int step)
         return;
     case ARCHIVE:
         if (release_trusts_stamp(record, &action->notes->stamp)) {
-            action_call(action, run_unfreeze_archive, SLOTS);
+            action_call(action, run_restore_own_command, SLOTS);
         } else { /* A release would remove the evidence. */
             action_report(action, ERR_REFUSED,
                           PROBLEM(.code = "stamp_outdated",

@@ -32,6 +32,8 @@ enum column {
     RESTART_LSN,
     CONFIRMED_LSN,
     DECODER,
+    IS_CLONE,
+    KEPT_BYTES,
     /* PostgreSQL 17 and later. */
     IS_FAILOVER,
     IS_SYNCED,
@@ -63,7 +65,9 @@ static char *format_question(const struct pg_session *session, char ret_sql[SQL_
         " current_setting('hot_standby_feedback')::bool,"
         " current_setting('wal_level') = 'logical', slot_name, slot_type = 'physical', active, temporary,"
         " wal_status = 'lost', coalesce(xmin, catalog_xmin) IS NOT NULL, restart_lsn, confirmed_flush_lsn,"
-        " datoid::text || ' ' || plugin::text%s"
+        " datoid::text || ' ' || plugin::text,"
+        " temporary AND (SELECT application_name = 'pgregent_clone' FROM pg_stat_get_activity(active_pid) LIMIT 1),"
+        " greatest(pg_size_bytes(current_setting('max_wal_size')), pg_size_bytes(current_setting('wal_keep_size')))%s"
         " FROM pg_control_checkpoint() LEFT JOIN pg_get_replication_slots() ON true ORDER BY slot_name",
         session != NULL && pg_session_server_version(session) >= 170000 ? since_17 : "");
     return ret_sql;
@@ -110,6 +114,7 @@ static void read_slot(const struct action *action, int row, struct slot *ret_slo
                                                         : SLOT_LOGICAL,
         .is_active = action_true(action, row, IS_ACTIVE),
         .is_temporary = action_true(action, row, IS_TEMPORARY),
+        .is_clone = action_true(action, row, IS_CLONE),
         .is_invalid = action_true(action, row, IS_INVALID),
         .is_synced = action_true(action, row, IS_SYNCED),
         .has_xmin = action_true(action, row, HAS_XMIN),
@@ -129,6 +134,7 @@ void slot_view_read(const struct action *action, struct slot_view *ret_view)
         .version = (uint32_t)number(action, VERSION),
         .segment_bytes = segment_bytes != 0 ? segment_bytes : 1,
         .is_bounded = action_true(action, 0, IS_BOUNDED),
+        .kept_bytes = number(action, KEPT_BYTES),
         .lsn = action_lsn(action, 0, LSN),
         .redo_lsn = action_lsn(action, 0, REDO_LSN),
         .is_delayed = action_true(action, 0, IS_DELAYED),

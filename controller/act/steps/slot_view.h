@@ -2,16 +2,13 @@
 #ifndef STEPS_SLOT_VIEW_H
 #define STEPS_SLOT_VIEW_H
 
+#include "cluster/slot_names.h"
 #include "controller/act/action/action.h"
 
 enum {
     SLOT_NAME_SIZE = 64,
     SLOT_LIST_SIZE = NODES_MAX * SLOT_NAME_SIZE,
 };
-
-/* Slots with these prefixes belong to pgregent. */
-#define STANDBY_SLOT_PREFIX "pgregent_"
-#define CASCADE_SLOT_PREFIX "pgregentcascade_"
 
 enum slot_kind {
     SLOT_PHYSICAL,
@@ -24,6 +21,7 @@ struct slot {
     enum slot_kind kind;
     bool is_active;
     bool is_temporary;
+    bool is_clone;          /* Through it, a clone streams the WAL of its copy. */
     bool is_invalid;        /* PostgreSQL has given it up. */
     bool is_synced;         /* On a standby, only slot synchronization can change or drop it. */
     bool has_xmin;          /* It delays VACUUM. */
@@ -39,6 +37,7 @@ struct slot_view {
     uint64_t segment_bytes;
     unsigned n_free;   /* What max_replication_slots leaves. */
     bool is_bounded;   /* max_slot_wal_keep_size is set. */
+    uint64_t kept_bytes; /* What pg_wal may hold without any slot. */
     uint64_t lsn;      /* Flushed on a primary, replayed on a standby. */
     uint64_t redo_lsn; /* Of the last checkpoint. */
     char primary_slot_name[SLOT_NAME_SIZE];

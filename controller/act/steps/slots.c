@@ -23,6 +23,7 @@ char *slots_drop_format(const struct record *record, nodeset keep, char *ret_sql
     (void)snprintf(ret_sql, size,
                    "SELECT count(pg_drop_replication_slot(slot_name)) FROM pg_replication_slots"
                    " WHERE starts_with(slot_name, '" STANDBY_SLOT_PREFIX "') AND NOT active"
+                   " AND NOT starts_with(slot_name, '" JOIN_SLOT_PREFIX "')"
                    /* One that never was used is being given out just now. */
                    " AND restart_lsn IS NOT NULL AND slot_name <> ALL ('{%s}')",
                    slot_list_format(record, keep, list, sizeof list));
@@ -193,6 +194,21 @@ void run_admit(struct action *action, int step)
         return;
     case DONE: action_return(action); return;
     default: return;
+    }
+}
+
+void run_reserve_wal(struct action *action, int step)
+{
+    enum { START, DONE };
+    const struct record *record = &action->record;
+    char name[SLOT_NAME_SIZE];
+    if (step == START && record->settings.slots_mode != SLOTS_OFF &&
+        !slot_is_ambiguous(record, action->command.node)) {
+        action_rescue(action, DONE); /* The repair may well succeed without. */
+        action_ask(action, action->look, DONE, SLOT_RESERVE_SQL,
+                   slot_format(record, action->command.node, name, sizeof name));
+    } else {
+        action_return(action);
     }
 }
 

@@ -19,6 +19,9 @@ void run_admit(struct action *action, int step);
 /* Announce the reads with which it begins: see action_ask_ahead(). */
 void admit_ask_ahead(struct action *action);
 
+/* Before a repair: the node's slot on the primary, which is behind action->look, retains WAL from now on. */
+void run_reserve_wal(struct action *action, int step);
+
 /* Make the claimed node's synchronized_standby_slots fit command.rule, where pgregent maintains it. The caller
  * reloads. */
 void run_hold_consumers(struct action *action, int step);

@@ -12,6 +12,7 @@
 #include "agent/worker/places.h"
 #include "agent/worker/proof.h"
 #include "agent/worker/source.h"
+#include "agent/worker/wal_reader.h"
 
 #define NO_CHECKPOINT "pg_rewind: error: could not find previous WAL record at 0/3000100"
 #define NO_SEGMENT    "pg_rewind: error: could not open file \"/d/pg_wal/000000010000000000000003\": "
@@ -148,12 +149,28 @@ static void test_a_disk_in_fstab_has_to_be_mounted(void **state)
     assert_true(tree_remove(directory));
 }
 
+static void test_the_archive_is_read_only_along_the_history_of_the_primary(void **state)
+{
+    (void)state;
+    static const char history[] = "1\t0/5000148\tno recovery target\n\n3\t0/9000000\tno recovery target\n";
+    const uint64_t bytes = 16 << 20;
+    assert_true(wal_reader_admits(history, 4, 1, 4, bytes));
+    assert_false(wal_reader_admits(history, 4, 1, 5, bytes)); /* The old primary may have gone on in it. */
+    assert_false(wal_reader_admits(history, 4, 2, 5, bytes)); /* A candidate that was lost. */
+    assert_true(wal_reader_admits(history, 4, 3, 8, bytes));
+    assert_false(wal_reader_admits(history, 4, 3, 9, bytes));
+    assert_true(wal_reader_admits(history, 4, 4, 9, bytes));
+    assert_false(wal_reader_admits(history, 4, 5, 9, bytes));
+    assert_false(wal_reader_admits("", 4, 1, 4, bytes)); /* The WAL receiver has yet to fetch it. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_a_proof_turns_a_rewind_into_a_clone),
         cmocka_unit_test(test_only_a_proof_turns_a_failed_start_into_a_clone),
         cmocka_unit_test(test_the_pause_between_failed_copies_grows),
+        cmocka_unit_test(test_the_archive_is_read_only_along_the_history_of_the_primary),
         cmocka_unit_test(test_work_is_told_from_waiting),
         cmocka_unit_test(test_the_archiver_is_told_from_a_session_of_that_name),
         cmocka_unit_test(test_the_directories_of_databases_are_recognized),
