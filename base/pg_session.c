@@ -11,6 +11,7 @@
 
 #include "base/pg_spares.h"
 #include "base/resolve.h"
+#include "base/text.h"
 
 /* STARTING ──► RESOLVING ──► CONNECTING ──► READY ◄──► BUSY      a statement is on the wire
  *     └────────────┴─────────────┴────────────┴──────────┴──► ENDED       waits for its owner's close
@@ -442,6 +443,22 @@ static void on_answered(struct pg_session *session)
     }
 }
 
+/* Sends hot standby feedback without an xmin, and discards the WAL that is on its way. False: more is to come. */
+static bool end_streaming(PGconn *conn, ExecStatusType status)
+{
+    static const char feedback[25] = "h";
+    char *data;
+    int length;
+    if (status == PGRES_COPY_BOTH &&
+        (PQputCopyData(conn, feedback, sizeof feedback) != 1 || PQputCopyEnd(conn, NULL) != 1)) {
+        return false;
+    }
+    while ((length = PQgetCopyData(conn, &data, true)) > 0) {
+        PQfreemem(data);
+    }
+    return length == -1;
+}
+
 static void advance_queries(struct pg_session *session, int events)
 {
     bool broken = (events & UV_READABLE) && PQconsumeInput(session->conn) == 0;
@@ -454,7 +471,12 @@ static void advance_queries(struct pg_session *session, int events)
         if (result != NULL) {
             keep_result(session, result);
         }
-        if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH) {
+        if ((status == PGRES_COPY_BOTH || status == PGRES_COPY_OUT) &&
+            starts_with(session->queries->sql, "START_REPLICATION ") && !broken) {
+            if (!end_streaming(session->conn, status)) {
+                break;
+            }
+        } else if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH) {
             end_with(session, ERR_INVALID, "the statement starts a COPY");
             return;
         }

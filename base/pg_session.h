@@ -65,7 +65,8 @@ typedef void (*pg_query_cb)(struct pg_query *query, const struct error *err);
  *   ERR_REJECTED       with sqlstate; the session lives on
  *   ERR_TIMEOUT, ERR_CLOSED, ERR_UNREACHABLE   the session ended: the outcome is unknown
  *   ERR_INVALID        it was a COPY, which this client does not speak; the session ended
- *   ERR_CANCELED       the session ended before this was sent, or its owner closed it */
+ *   ERR_CANCELED       the session ended before this was sent, or its owner closed it
+ * START_REPLICATION with a physical slot only clears that slot's xmin, and ends. */
 int pg_session_query(struct pg_session *session, struct pg_query *query, const char *sql,
                      uint64_t deadline_ms, pg_query_cb cb);
 

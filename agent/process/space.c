@@ -91,6 +91,9 @@ json_t *space_describe(void)
     const struct disks disks = exchange();
     return !disks.data.is_known
                ? NULL
-               : json_pack("{s:I, s:I, s:I}", "free_bytes", (json_int_t)disks.data.free_bytes, "total_bytes",
-                           (json_int_t)disks.data.total_bytes, "full_ms", (json_int_t)disks.full_ms);
+               : json_pack(
+                     "{s:I, s:I, s:I, s:I}", "free_bytes", (json_int_t)disks.data.free_bytes, "total_bytes",
+                     (json_int_t)disks.data.total_bytes, "full_ms", (json_int_t)disks.full_ms,
+                     "wal_free_bytes",
+                     (json_int_t)(disks.wal.free_bytes != 0 ? disks.wal.free_bytes : disks.wal.is_known));
 }

@@ -56,6 +56,8 @@ struct reconciler_host {
                                     uint64_t *ret_asked_ms);
     /* The same for the member "backup" (cluster/repository.h). */
     const json_t *(*agent_backup)(void *data, const struct core *core, uint32_t node);
+    /* The bytes that are free on the disk of the node's WAL, as its agent last told. 0: it has not. */
+    uint64_t (*agent_wal_space)(void *data, const struct core *core, uint32_t node);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
     /* Has the failover or switchover of another cluster than @core's just begun? Periodic work then waits. */

@@ -144,8 +144,9 @@ def test_slots_of_absent_standbys_and_consumers_are_bounded(site):
     site.apply(max_wal="32MB", idle_timeout="1s")
     absent.stop()
     wait_for(lambda: not primary.value(has_xmin, [name]), "VACUUM is set free", every=0.2)
+    assert retained_from(primary, name)
     absent.start()
-    wait_for(lambda: retained_from(primary, name), "it uses its slot again", every=0.1)
+    wait_for(lambda: name in in_use(primary), "it uses its slot again", every=0.1)
 
     absent.configure(hot_standby_feedback="off")
     wait_for(lambda: not primary.value(has_xmin, [name]), "feedback ends", every=0.1)

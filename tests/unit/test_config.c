@@ -286,7 +286,7 @@ static void test_displayed_defaults_are_those_that_apply(void **state)
     struct spec plain, spelt;
     parse("cluster: main\nnodes: [{name: a, host: a}]\n", &plain);
     spelt = plain;
-    assert_int_equal(spell_out_defaults(spec_keys, &spelt), 12); /* A further one needs a line below. */
+    assert_int_equal(spell_out_defaults(spec_keys, &spelt), 11); /* A further one needs a line below. */
     const struct settings *a = &plain.settings, *b = &spelt.settings;
     assert_int_equal(spelt.nodes[0].agent_port, AGENT_PORT);
     assert_int_equal(plain.nodes[0].no_reads, spelt.nodes[0].no_reads);
@@ -298,7 +298,6 @@ static void test_displayed_defaults_are_those_that_apply(void **state)
     assert_int_equal(a->slots_mode, b->slots_mode);
     assert_int_equal(settings_reads_max_lag_ms(a), settings_reads_max_lag_ms(b));
     assert_int_equal(settings_reads_hysteresis_ms(a), settings_reads_hysteresis_ms(b));
-    assert_int_equal(settings_slots_max_wal_bytes(a), settings_slots_max_wal_bytes(b));
     assert_int_equal(settings_slots_idle_timeout_ms(a), settings_slots_idle_timeout_ms(b));
 }
 
@@ -346,7 +345,7 @@ static void test_specification_writes_and_compares_keys_without_a_default(void *
                                  "reads.max_lag_time:  -> 5s, default 30s\n"
                                  "reads.hysteresis:  -> 1ms, default 3s\n"
                                  "slots.mode:  -> off, default auto\n"
-                                 "slots.max_wal:  -> 16MB, default 10GB\n"
+                                 "slots.max_wal:  -> 16MB, default by free space\n"
                                  "slots.idle_timeout:  -> 1h, default 30min\n"
                                  "slots.ignore:  -> [barman, \"*_tmp\"]\n");
     char *text = spec_write(&after);

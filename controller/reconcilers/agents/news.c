@@ -150,6 +150,7 @@ void news_read(struct contact *contact, const json_t *result, uint64_t now_ms)
     read_text(renewal, "hint", news->renewal_hint, sizeof news->renewal_hint);
     read_suspects(json_object_get(result, "suspect"), news);
     news->free_bytes = json_count_at(disk, "free_bytes");
+    news->wal_free_bytes = json_count_at(disk, "wal_free_bytes");
     news->total_bytes = json_count_at(disk, "total_bytes");
     bool is_full = news->total_bytes != 0 && news->free_bytes < FULL_DISK_BYTES;
     news->full_since_ms = !is_full ? 0 : news->full_since_ms != 0 ? news->full_since_ms : now_ms;

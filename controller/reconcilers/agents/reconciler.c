@@ -346,6 +346,11 @@ const json_t *agents_find_backup(const void *self, uint32_t node)
     return !contact->has_answered ? NULL : contact->backup == NULL ? json_null() : contact->backup;
 }
 
+uint64_t agents_find_wal_space(const void *self, uint32_t node)
+{
+    return ((const struct watch *)self)->contacts[node].news.wal_free_bytes;
+}
+
 const struct reconciler agents_reconciler = {.name = "agent",
                                              .state_size = sizeof(struct watch),
                                              .open = open_agents,

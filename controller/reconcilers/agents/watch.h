@@ -53,6 +53,7 @@ struct news {
     uint64_t barrier_since_ms;
     struct vip_news vip;
     uint64_t free_bytes, total_bytes; /* Of the data directory's disk; both 0 if unknown. */
+    uint64_t wal_free_bytes;          /* 0 if unknown. */
     uint64_t full_since_ms;           /* 0: it has room. */
     uint64_t full_ms;                 /* For how long it is known to have been full. */
 

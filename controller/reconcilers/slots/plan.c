@@ -10,11 +10,15 @@
  * slot of the primary: an unused slot of the same name, which follows the original and never passes it. PostgreSQL 17
  * copies failover slots itself.
  *
- * Every slot that pgregent makes is bounded: by max_slot_wal_keep_size or else slots.max_wal, and for its xmin by
+ * Every slot that pgregent makes is bounded: by max_slot_wal_keep_size and world_limit(), and for its xmin by
  * slots.idle_timeout. An outside consumer's slot on the primary is never dropped or advanced. */
 
-/* Its standby has gone back to the primary by then. */
-enum { CASCADE_IDLE_MS = 10000 };
+enum {
+    CASCADE_IDLE_MS = 10000, /* Its standby has gone back to the primary by then. */
+    GIVEN_MS = 1000,         /* A standby connects within this time to the slot that FOLLOW gives it. */
+    JOIN_IDLE_MS =
+        86400000, /* Between its copy and its registration, a joining host replays the WAL of the copy. */
+};
 
 struct planner {
     const struct slots_world *world;
@@ -52,10 +56,15 @@ static void create(struct planner *it, const char *name, bool reserves)
     }
 }
 
-/* The key whose limit an unused slot has passed; NULL: none. */
+static bool is_too_large(const struct planner *it, const struct slot *slot)
+{
+    return slot_retained(&it->view, slot) > world_limit(it->world, it->node);
+}
+
+/* The limit that an unused slot has passed; NULL: none. */
 static const char *find_excess(const struct planner *it, const struct slot *slot)
 {
-    return world_is_too_large(it->world, &it->view, slot)          ? "slots.max_wal"
+    return is_too_large(it, slot) ? (it->view.is_bounded ? "free_space" : "slots.max_wal")
            : slot->has_xmin && world_is_abandoned(it->world, slot) ? "slots.idle_timeout"
                                                                    : NULL;
 }
@@ -66,8 +75,8 @@ static const char *find_excess(const struct planner *it, const struct slot *slot
  * start of one. */
 static void advance(struct planner *it, const struct slot *copy, uint64_t lsn)
 {
-    if (world_is_too_large(it->world, &it->view, copy)) {
-        uint64_t least = it->view.lsn - settings_slots_max_wal_bytes(&it->record->settings);
+    if (is_too_large(it, copy)) {
+        uint64_t least = it->view.lsn - world_limit(it->world, it->node);
         lsn = lsn > least ? lsn : least;
     }
     lsn = lsn < it->view.lsn ? lsn : it->view.lsn;
@@ -173,6 +182,31 @@ static void keep_peer_copy(struct planner *it, uint32_t peer, const char *name)
     }
 }
 
+/* --- Nodes that are being cloned */
+
+static bool is_of_joiner(const struct slot *slot)
+{
+    return starts_with(slot->name, JOIN_SLOT_PREFIX);
+}
+
+/* How far the running copy of a node has its WAL; 0: unknown. Nothing shows whose copy a temporary slot serves, so all
+ * nodes that are being cloned must have one. That excludes joiners that may have given up, unless @counts_all. */
+static uint64_t find_copied(const struct planner *it, bool counts_all)
+{
+    uint64_t least = UINT64_MAX;
+    int lacking = (int)nodeset_count(it->world->cloning);
+    for (uint32_t node = 0; node < NODES_MAX; node++) {
+        const struct slot_view *view = it->world->views[node];
+        for (unsigned i = 0; view != NULL && i < view->n_slots; i++) {
+            const struct slot *slot = &view->slots[i];
+            lacking += is_of_joiner(slot) && (counts_all || !world_is_abandoned(it->world, slot));
+            lacking -= slot->is_clone;
+            least = slot->is_clone && slot->lsn < least ? slot->lsn : least;
+        }
+    }
+    return lacking > 0 || least == UINT64_MAX ? 0 : least;
+}
+
 /* --- Slots that are left over */
 
 /* The node whose slot is called @name after its first @skipped bytes; NO_NODE: none. */
@@ -191,8 +225,19 @@ static uint32_t find_owner(const struct planner *it, const char *name, size_t sk
 static void drop_leftover_of_ours(struct planner *it, const struct slot *slot)
 {
     bool is_cascade = strncmp(slot->name, CASCADE_SLOT_PREFIX, strlen(CASCADE_SLOT_PREFIX)) == 0;
-    if (is_cascade ? it->world->now_ms - slot->idle_since_ms >= CASCADE_IDLE_MS
-                   : find_owner(it, slot->name, 0) == NO_NODE) {
+    if (is_of_joiner(slot) && find_owner(it, slot->name, 0) == NO_NODE) {
+        const uint32_t owner =
+            find_owner(it, slot->name + strlen(JOIN_SLOT_PREFIX), strlen(STANDBY_SLOT_PREFIX));
+        if (it->node != it->record->primary || it->record->settings.slots_mode == SLOTS_OFF ||
+            slot->is_invalid || is_too_large(it, slot) ||
+            it->world->now_ms - slot->idle_since_ms >= JOIN_IDLE_MS ||
+            (owner != NO_NODE && it->world->upstreams[owner] != NO_NODE)) {
+            drop(it, slot, NULL);
+        } else {
+            advance(it, slot, find_copied(it, world_is_abandoned(it->world, slot)));
+        }
+    } else if (is_cascade ? it->world->now_ms - slot->idle_since_ms >= CASCADE_IDLE_MS
+                          : find_owner(it, slot->name, 0) == NO_NODE) {
         drop(it, slot, NULL);
     }
 }
@@ -254,6 +299,26 @@ static uint64_t find_cascaded(const struct planner *it, uint32_t standby)
     return slot != NULL && slot->is_active ? slot->lsn : 0;
 }
 
+/* The unused slot of a standby. One that consumers wait for gets no position from here, because they would take that for
+ * the standby's word. An empty slot lets the standby connect again. */
+static void hold(struct planner *it, uint32_t standby, const struct slot *slot, bool is_listed)
+{
+    const struct slots_world *world = it->world;
+    const bool reserves = !is_listed && (world->returning & NODE_BIT(standby)) != 0;
+    if (slot->is_invalid || is_too_large(it, slot) ||
+        (reserves && slot->lsn == 0 && world->now_ms - slot->idle_since_ms >= GIVEN_MS)) {
+        drop(it, slot, find_excess(it, slot));
+        create(it, slot->name, reserves);
+    } else if (find_excess(it, slot) != NULL) {
+        struct slot_change *change = add(it, CHANGE_FREE_ROWS, slot->name);
+        change->lsn = it->view.lsn;
+        change->limit = find_excess(it, slot);
+    } else if (!is_listed) {
+        const uint64_t copied = (world->cloning & NODE_BIT(standby)) != 0 ? find_copied(it, false) : 0;
+        advance(it, slot, copied != 0 ? copied : world->received[standby]);
+    }
+}
+
 static void serve(struct planner *it, uint32_t standby, const char *name, bool is_listed)
 {
     const struct settings *settings = &it->record->settings;
@@ -273,10 +338,9 @@ static void serve(struct planner *it, uint32_t standby, const char *name, bool i
         drop(it, slot, NULL);
     } else if (!is_listed && find_cascaded(it, standby) != 0) {
         keep_copy(it, name, find_cascaded(it, standby), false); /* For when it falls back to the primary. */
-    } else if (slot->is_invalid || find_excess(it, slot) != NULL) {
-        /* Never advanced: consumers would take that for the standby's word. The empty slot lets it connect again. */
-        drop(it, slot, find_excess(it, slot));
-        create(it, name, false);
+    } else {
+        hold(it, standby, slot,
+             is_listed || (slot_view_listed(&it->view, it->record) & NODE_BIT(standby)) != 0);
     }
 }
 

@@ -7,11 +7,12 @@
 enum { CHANGES_MAX = 48 }; /* The rest waits for the next round. */
 
 enum slot_change_kind {
-    CHANGE_CREATE,  /* A physical slot that retains WAL from its first use on. */
-    CHANGE_RESERVE, /* One that retains it from the last checkpoint on. */
-    CHANGE_DROP,    /* Unless it is in use, or no longer at @lsn. */
-    CHANGE_ADVANCE, /* To @lsn. */
-    CHANGE_LIST,    /* Set synchronized_standby_slots to the slots of @nodes. */
+    CHANGE_CREATE,    /* A physical slot that retains WAL from its first use on. */
+    CHANGE_RESERVE,   /* One that retains it from the last checkpoint on. */
+    CHANGE_DROP,      /* Unless it is in use, or no longer at @lsn. */
+    CHANGE_ADVANCE,   /* To @lsn. */
+    CHANGE_FREE_ROWS, /* Clear its xmin, and keep its WAL. @lsn is the end of the WAL. */
+    CHANGE_LIST,      /* Set synchronized_standby_slots to the slots of @nodes. */
     CHANGE_ATTACH, /* Set primary_slot_name to @name, which may be empty, and add a dbname if it is needed. */
     CHANGE_LOG_SNAPSHOT, /* Lets a failover slot advance, which its first copy on a standby waits for. */
 };
@@ -21,7 +22,7 @@ struct slot_change {
     char name[SLOT_NAME_SIZE];
     uint64_t lsn;
     nodeset nodes;
-    const char *limit; /* CHANGE_DROP: the key whose limit the slot has passed; NULL: it is no loss. */
+    const char *limit; /* The limit that the slot has passed; NULL: it is no loss. */
 };
 
 struct slots_plan {

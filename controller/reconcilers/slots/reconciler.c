@@ -8,6 +8,7 @@
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
+#include "controller/core/status.h"
 #include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/slots/carried.h"
 #include "controller/reconcilers/slots/pace.h"
@@ -51,8 +52,7 @@ struct cluster {
     int64_t wall_ms;
     bool may_change;
     bool is_paused;
-    nodeset streaming;
-    uint32_t upstreams[NODES_MAX];
+    struct slots_world seen; /* Only what the core and the agents tell. */
 
     bool has_news; /* A view is newer than the memo. */
     bool is_saving;
@@ -82,16 +82,14 @@ static void build_world(const struct cluster *cluster, const struct record *reco
     carried_decode(cluster->host->memo(cluster->host->data, cluster->name, MEMO), record, ret_carried);
     struct archive_progress archive;
     progress_read(cluster->host->memo(cluster->host->data, cluster->name, ARCHIVE_MEMO), &archive);
-    *ret_world = (struct slots_world){
-        .record = record,
-        .unarchived_lsn =
-            archive.segment_bytes == 0 ? 0 : progress_first_open(&archive) * archive.segment_bytes,
-        .carried = ret_carried,
-        .streaming = cluster->streaming,
-        .is_memo_current = cluster->is_memo_current,
-        .now_ms = now_ms(cluster),
-        .wall_ms = cluster->wall_ms};
-    (void)memcpy(ret_world->upstreams, cluster->upstreams, sizeof ret_world->upstreams);
+    *ret_world = cluster->seen;
+    ret_world->record = record;
+    ret_world->unarchived_lsn =
+        archive.segment_bytes == 0 ? 0 : progress_first_open(&archive) * archive.segment_bytes;
+    ret_world->carried = ret_carried;
+    ret_world->is_memo_current = cluster->is_memo_current;
+    ret_world->now_ms = now_ms(cluster);
+    ret_world->wall_ms = cluster->wall_ms;
     for (uint32_t i = 0; cluster->epoch == record->epoch && i < NODES_MAX; i++) {
         const struct watch *watch = &cluster->watches[i];
         if (watch->seen_ms != 0 && ret_world->now_ms - watch->seen_ms < VIEW_LIFE_MS &&
@@ -338,12 +336,32 @@ static void note_record(struct cluster *cluster, const struct core *core)
                           (core->waiting.id == 0 || core->waiting.kind != REQUEST_FORGET);
 }
 
+static void note_return(struct slots_world *seen, const struct core *core, uint32_t node,
+                        const struct node_status *status)
+{
+    const struct node *it = &core->record.nodes[node];
+    const struct observation *primary = &core->seen[core->record.primary].observation;
+    const bool is_repaired = it->duty != DUTY_NONE &&
+                             core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING &&
+                             !core_host_is_silent(core, node);
+    const bool catches_up = it->duty == DUTY_NONE && !it->fenced && !status->streaming &&
+                            (status->verdict == VERDICT_UP || (core->replaying & NODE_BIT(node)) != 0);
+    seen->returning |= is_repaired || catches_up ? NODE_BIT(node) : 0;
+    seen->cloning |= is_repaired && it->duty == DUTY_RECLONE ? NODE_BIT(node) : 0;
+    for (unsigned i = 0; is_repaired && core->seen[core->record.primary].at_ms != 0 && i < primary->n_senders;
+         i++) {
+        if (strcmp(primary->senders[i].name, PHRASE("%s_rejoining", it->spec.name)) == 0) {
+            seen->received[node] = primary->senders[i].flush_lsn;
+        }
+    }
+}
+
 /* Returns the nodes that can be given a round. */
 static nodeset note_nodes(struct cluster *cluster, const struct core *core)
 {
     const struct record *record = &core->record;
     nodeset usable = 0;
-    cluster->streaming = 0;
+    cluster->seen = (struct slots_world){0};
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *node = &record->nodes[i];
         struct node_status status;
@@ -353,8 +371,14 @@ static nodeset note_nodes(struct cluster *cluster, const struct core *core)
         core_node_status(core, i, &status);
         bool is_down = status.verdict == VERDICT_DOWN || status.verdict == VERDICT_HUNG;
         bool is_sound = !node->fenced && node->duty == DUTY_NONE;
-        cluster->upstreams[i] = status.upstream;
-        cluster->streaming |=
+        note_return(&cluster->seen, core, i, &status);
+        /* A new leader releases no slot for want of a report that is about to come. */
+        const uint64_t free_bytes = cluster->host->agent_wal_space(cluster->host->data, core, i);
+        cluster->seen.free_bytes[i] = free_bytes == 0 && core->now_ms - core->role_since_ms < VIEW_LIFE_MS
+                                          ? UINT64_MAX / 8
+                                          : free_bytes;
+        cluster->seen.upstreams[i] = status.upstream;
+        cluster->seen.streaming |=
             status.streaming && status.upstream == record->primary && is_sound && !is_down ? NODE_BIT(i) : 0;
         usable |= status.verdict == VERDICT_UP && (is_sound || i == record->primary) ? NODE_BIT(i) : 0;
         /* A second primary: an operator has taken over (R15). */
@@ -371,8 +395,8 @@ static void tick(void *self, const struct core *core)
         return;
     }
     note_record(cluster, core);
-    nodeset streamed = cluster->streaming, usable = note_nodes(cluster, core);
-    if (cluster->streaming != streamed) {
+    nodeset streamed = cluster->seen.streaming, usable = note_nodes(cluster, core);
+    if (cluster->seen.streaming != streamed) {
         wake(cluster, NODE_BIT(core->record.primary));
     }
     if (cluster->has_news && !cluster->is_saving) {

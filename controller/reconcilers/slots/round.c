@@ -67,6 +67,10 @@ static void start_change(struct action *action, int reload, int done)
             " WHERE slot_name = '%1$s' AND slot_type = 'physical' AND NOT active AND restart_lsn < '%2$s'",
             change->name, lsn_format(change->lsn, text, sizeof text));
         return;
+    case CHANGE_FREE_ROWS: /* SQL can only drop the slot. */
+        action_ask(action, action->look, done, "START_REPLICATION SLOT \"%s\" PHYSICAL %s", change->name,
+                   lsn_format(change->lsn, text, sizeof text));
+        return;
     case CHANGE_LIST:
         action_ask(action, session, reload, "ALTER SYSTEM SET synchronized_standby_slots = '%s'",
                    slot_list_format(&action->record, change->nodes, text, sizeof text));
@@ -82,12 +86,13 @@ static void log_change(const struct action *action)
     const struct slot_change *change = present_change(action);
     const char *cluster = action->record.settings.cluster, *node = action->spec->name;
     char list[SLOT_LIST_SIZE];
-    if (change->limit != NULL && PQntuples(action->answer) > 0) {
+    if (change->kind == CHANGE_FREE_ROWS || (change->limit != NULL && PQntuples(action->answer) > 0)) {
         log_warning(
             "slot.released",
             "cluster=%s node=%s slot=%s limit=%s msg=\"the unused slot %s on %s passed %s, and no longer"
-            " retains WAL or rows\"",
-            cluster, node, change->name, change->limit, change->name, node, change->limit);
+            " retains %s\"",
+            cluster, node, change->name, change->limit, change->name, node, change->limit,
+            change->kind == CHANGE_FREE_ROWS ? "rows" : "WAL or rows");
     } else if (change->kind == CHANGE_LIST && action->command.node == action->record.primary) {
         (void)slot_list_format(&action->record, change->nodes, list, sizeof list);
         log_info("slot.consumers",
@@ -98,9 +103,16 @@ static void log_change(const struct action *action)
 
 static void run_change(struct action *action, int step)
 {
-    enum { START, RELOAD, DONE };
+    enum { START, CHANGE, RELOAD, DONE };
     switch (step) {
-    case START: start_change(action, RELOAD, DONE); return;
+    case START:
+        if (present_change(action)->kind == CHANGE_FREE_ROWS) { /* The claimed session must not stream. */
+            action_open(action, action->spec, CHANGE);
+        } else {
+            action_go(action, CHANGE);
+        }
+        return;
+    case CHANGE: start_change(action, RELOAD, DONE); return;
     case RELOAD: action_ask(action, action->server->session, DONE, "SELECT pg_reload_conf()"); return;
     case DONE:
         log_change(action);

@@ -308,7 +308,7 @@ static const struct key reads_keys[] = {
 };
 static const struct key slots_keys[] = {
     KEY_IMPLIED("mode", struct spec, settings.slots_mode, WORD, "auto", .words = slots_mode_names),
-    KEY_IMPLIED("max_wal", struct spec, settings.slots_max_wal_bytes, SIZE, "10GB", .least = 1),
+    KEY_IMPLIED("max_wal", struct spec, settings.slots_max_wal_bytes, SIZE, "by free space", .least = 1),
     KEY_IMPLIED("idle_timeout", struct spec, settings.slots_idle_timeout_ms, DURATION, "30min",
                 .least = SECOND_MS, .most = YEAR_MS),
     KEY_ARRAY("ignore", KEY_LIST, struct spec, settings.ignored_slots, settings.n_ignored_slots,

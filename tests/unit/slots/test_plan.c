@@ -7,7 +7,8 @@
 /* "drop barman; advance pgregent_pg3 104" */
 static const char *plan_for(struct site *site, uint32_t node)
 {
-    static const char *const verbs[] = {"create", "reserve", "drop", "advance", "list", "attach", "snapshot"};
+    static const char *const verbs[] = {"create", "reserve", "drop",   "advance",
+                                        "free",   "list",    "attach", "snapshot"};
     static char text[1024];
     struct slots_plan plan;
     slots_plan_make(&site->world, node, &plan);
@@ -114,12 +115,70 @@ static void test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced(voi
     site->world.now_ms += HOUR_MS;
     assert_plan(PG1, "");
     slot->has_xmin = true;
-    assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
+    assert_plan(PG1, "free pgregent_pg3");
     slot->has_xmin = false;
     site->views[PG1].lsn = SEGMENT(100 + 641);
     assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
     slot->lsn = 0;
     assert_plan(PG2, "drop pgregent_pg3");
+}
+
+static void test_the_limit_follows_the_free_space(void **state)
+{
+    struct site *site = *state;
+    site_slot(site, PG1, "pgregent_pg3")->is_active = false;
+    site->views[PG1].lsn = SEGMENT(100 + 6000);
+    site->views[PG1].kept_bytes = SEGMENT(100);
+    site->world.free_bytes[PG1] = SEGMENT(6100); /* Far beyond 10GB. */
+    assert_plan(PG1, "");
+    site->world.free_bytes[PG1] = SEGMENT(6099);
+    assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
+    site->views[PG1].is_bounded = true; /* The operator's limit holds until the disk is about to fill. */
+    site->world.free_bytes[PG1] = SEGMENT(1600);
+    assert_plan(PG1, "");
+    site->world.free_bytes[PG1] = SEGMENT(1599);
+    assert_plan(PG1, "drop pgregent_pg3; create pgregent_pg3");
+    site->views[PG1].lsn = SEGMENT(200); /* pg_wal has that much anyway. */
+    site->world.free_bytes[PG1] = 1;
+    assert_plan(PG1, "");
+}
+
+static void test_a_returning_standby_gets_a_slot_that_retains_wal(void **state)
+{
+    struct site *site = *state;
+    struct slot *slot = site_slot(site, PG1, "pgregent_pg3");
+    *slot = (struct slot){.name = "pgregent_pg3", .idle_since_ms = site->world.now_ms};
+    site->world.returning = NODE_BIT(PG3);
+    assert_plan(PG1, ""); /* It may be about to connect. */
+    site->world.now_ms += 1000;
+    assert_plan(PG1, "drop pgregent_pg3; reserve pgregent_pg3");
+    slot->lsn = SEGMENT(90);
+    assert_plan(PG1, "");
+    site->world.received[PG3] = SEGMENT(95);
+    assert_plan(PG1, "advance pgregent_pg3 95");
+    (void)strcpy(site->views[PG1].list, "pgregent_pg3"); /* Consumers would believe it. */
+    assert_plan(PG1, "");
+}
+
+static void test_a_slot_follows_only_the_copy_of_its_node(void **state)
+{
+    struct site *site = *state;
+    *site_slot(site, PG1, "pgregent_pg3") = (struct slot){.name = "pgregent_pg3", .lsn = SEGMENT(90)};
+    *site_slot(site, PG1, "pg_basebackup_7") = (struct slot){
+        .name = "pg_basebackup_7", .is_active = true, .is_temporary = true, .is_clone = true, .lsn = SEGMENT(95)};
+    assert_plan(PG1, "");
+    site->world.cloning = site->world.returning = NODE_BIT(PG3);
+    assert_plan(PG1, "advance pgregent_pg3 95");
+    struct slot *joiner = site_slot(site, PG1, "pgregent__join_pg4");
+    joiner->lsn = SEGMENT(80);
+    joiner->idle_since_ms = site->world.now_ms;
+    assert_plan(PG1, ""); /* One of the two has finished its copy. */
+    site->world.now_ms += HOUR_MS;
+    assert_plan(PG1, "advance pgregent_pg3 95");
+    site->world.cloning = 0;
+    assert_plan(PG1, "advance pgregent__join_pg4 95");
+    site->world.now_ms += 23 * HOUR_MS;
+    assert_plan(PG1, "drop pgregent__join_pg4");
 }
 
 static void test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_way(void **state)
@@ -317,6 +376,9 @@ int main(void)
         TEST(test_copies_are_bounded_and_the_original_is_not_touched),
         TEST(test_a_candidate_retains_what_is_not_archived),
         TEST(test_the_slot_of_an_absent_standby_is_emptied_and_never_advanced),
+        TEST(test_the_limit_follows_the_free_space),
+        TEST(test_a_returning_standby_gets_a_slot_that_retains_wal),
+        TEST(test_a_slot_follows_only_the_copy_of_its_node),
         TEST(test_a_former_primary_gives_up_its_xmin_its_list_and_slots_in_the_way),
         TEST(test_only_copies_are_dropped_with_the_original),
         TEST(test_a_physical_slot_without_a_copy_is_created_again),
