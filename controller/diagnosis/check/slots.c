@@ -1,20 +1,91 @@
 /* Would the consumers of replication slots get through a failover? See docs/reference/slots.md. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "cluster/repository.h"
 #include "controller/diagnosis/check/inspection.h"
 
 #define RELOAD " SELECT pg_reload_conf();"
 
+enum {
+    SHORT_RETENTION_S = 1800, /* A reboot with crash recovery can take that long. */
+    SAMPLE_BYTES = 256 << 20, /* Less WAL says little about the rate. */
+};
+
+/* The segments that were finished within the last hour, as far as pg_wal goes back, and the time that they span. */
+static const char rate_sql[] =
+    "SELECT coalesce(sum(size), 0) - coalesce(max(size) FILTER (WHERE modification = oldest), 0),"
+    " ceil(extract(epoch FROM now() - greatest(min(oldest), now() - interval '1 hour')))::int8,"
+    " pg_size_bytes(current_setting('wal_keep_size')), pg_size_bytes(current_setting('max_slot_wal_keep_size')),"
+    " current_setting('archive_mode') <> 'off' AND (current_setting('restore_command') <> ''"
+    " OR current_setting('archive_command') LIKE 'pgbackrest --config=%/" PGBACKREST_CONFIG " --stanza=%'"
+    " AND current_setting('server_version_num')::int >= 140000)"
+    " FROM (SELECT *, min(modification) OVER () AS oldest FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
+    " AND substr(name, 9) < substr(pg_walfile_name(pg_current_wal_lsn()), 9) COLLATE \"C\") AS finished"
+    " WHERE modification > now() - interval '1 hour'";
+
 void run_read_slots(struct action *action, int step)
 {
-    enum { START, READ };
-    if (step == START) {
-        slot_view_ask(action, action->look, READ);
+    enum { START, READ, MEASURED };
+    const struct settings *settings = &action->record.settings;
+    struct facts *facts = &action->inspection->nodes[action->command.node];
+    uint64_t keep_bytes, slot_bytes;
+    switch (step) {
+    case START: slot_view_ask(action, action->look, READ); return;
+    case READ:
+        slot_view_read(action, &facts->slots);
+        if (facts->slots.in_recovery || action->inspection->is_recheck) {
+            action_return(action);
+        } else {
+            action_ask(action, action->look, MEASURED, "%s", rate_sql);
+        }
+        return;
+    case MEASURED:
+        facts->written_bytes = strtoull(action_text(action, 0, 0), NULL, 10);
+        facts->written_s = strtoull(action_text(action, 0, 1), NULL, 10);
+        keep_bytes = strtoull(action_text(action, 0, 2), NULL, 10);
+        slot_bytes = !slot_view_serves_slots(&facts->slots, settings) ? 0
+                     : facts->slots.is_bounded ? strtoull(action_text(action, 0, 3), NULL, 10)
+                                               : settings_slots_max_wal_bytes(settings);
+        facts->retained_bytes = slot_bytes > keep_bytes ? slot_bytes : keep_bytes;
+        facts->has_archive = action_true(action, 0, 4);
+        action_return(action);
+        return;
+    default: return;
+    }
+}
+
+static void judge_retention(struct action *action)
+{
+    const uint32_t primary = action->record.primary;
+    const struct facts *facts = &action->inspection->nodes[primary];
+    const unsigned long long retained_mb = facts->retained_bytes >> 20;
+    if (facts->retained_bytes == 0) { /* requirements.c warns of that. */
         return;
     }
-    slot_view_read(action, &action->inspection->nodes[action->command.node].slots);
-    action_return(action);
+    if (facts->written_bytes == 0 || facts->written_s == 0) {
+        finding_add(action, PASSED, primary,
+                    "it retains %llu MB of WAL for an absent standby, and has written too little for a rate",
+                    retained_mb);
+        return;
+    }
+    const double rate = (double)facts->written_bytes / (double)facts->written_s;
+    const double covered_s = (double)facts->retained_bytes / rate;
+    const char *text =
+        PHRASE("it retains %llu MB of WAL for an absent standby, which covers %.*f minutes at the"
+               " recent %.2f MB/s",
+               retained_mb, covered_s < 600, covered_s / 60, rate / (1 << 20));
+    if (facts->has_archive || covered_s >= SHORT_RETENTION_S ||
+        (facts->written_bytes < SAMPLE_BYTES && facts->written_bytes < facts->retained_bytes / 2)) {
+        finding_add(action, PASSED, primary, "%s%s", text,
+                    facts->has_archive ? "; the archive has the rest" : "");
+    } else {
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "wal_retention_short"), primary,
+                        "%s, and no archive has the rest", text),
+            "Run \"pgregent backup setup\", or raise max_slot_wal_keep_size if the disk has room.");
+    }
 }
 
 static const struct slot_view *view_of(const struct action *action, uint32_t node)
@@ -145,6 +216,7 @@ void slots_judge(struct action *action)
     const struct record *record = &action->record;
     const struct slot_view *primary = view_of(action, record->primary);
     char names[TEXT_SIZE];
+    judge_retention(action);
     if (primary == NULL || record->settings.slots_mode == SLOTS_OFF) {
         return;
     }
