@@ -254,7 +254,7 @@ static const char *describe_state(const json_t *node)
     if (json_array_size(json_object_get(node, "pending_restart")) > 0) {
         return streams ? "streaming, pending restart" : "pending restart";
     }
-    return streams ? "streaming" : "";
+    return streams ? "streaming" : is_running ? "catching up" : "";
 }
 
 static void show_nodes(const json_t *nodes, bool has_sites)

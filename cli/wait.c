@@ -92,6 +92,7 @@ static enum progress judge_node(const struct wait *wait, const json_t *cluster, 
         break;
     case GOAL_STREAMING: break;
     }
+    has_duty |= !follows && strcmp(text_of(node, "repair"), "running") == 0; /* It is catching up. */
     return has_duty ? judge_repair(cluster, node) : follows ? PROGRESS_DONE : PROGRESS_PENDING;
 }
 
@@ -105,7 +106,7 @@ static bool is_new(const struct wait *wait, const char *message)
 /* Release 0.2.0 has no codes. */
 static bool may_be_work(const char *code)
 {
-    return *code == '\0' || strcmp(code, REASON_RECOVERY_RUNNING) == 0 ||
+    return *code == '\0' || strcmp(code, REASON_RECOVERY_RUNNING) == 0 || strcmp(code, "catching_up") == 0 ||
            strcmp(code, REASON_REPAIR_RUNNING) == 0 || strcmp(code, REASON_RESTART_RUNNING) == 0;
 }
 

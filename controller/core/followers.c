@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cluster/agent_protocol.h"
+#include "cluster/archive_reader.h"
 #include "controller/core/hold.h"
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
@@ -25,6 +26,26 @@ enum {
     /* A checkpoint of a busy primary; then the hook has its own time. */
     REJOIN_DEADLINE_MS = 120000,
 };
+
+/* A repair is done when the node streams. Until then duty_why says so, and begins with the count of its clones in this epoch. */
+#define NOT_STREAMING_YET "it does not stream yet"
+static const char *const after_clones[] = {"", "clones=1: ", "clones=2: "};
+enum { CLONES_IN_A_ROW_MAX = 2 };
+
+static unsigned count_clones(const struct record *record, uint32_t node)
+{
+    unsigned n = record->nodes[node].duty_epoch == record->epoch ? CLONES_IN_A_ROW_MAX : 0;
+    while (n > 0 && !starts_with(record->nodes[node].duty_why, after_clones[n])) {
+        n--;
+    }
+    return n;
+}
+
+bool core_has_given_up_cloning(const struct core *core, uint32_t node)
+{
+    return core->record.nodes[node].duty == DUTY_RECLONE &&
+           count_clones(&core->record, node) == CLONES_IN_A_ROW_MAX;
+}
 
 bool follower_has_stale_stamp(const struct core *core, uint32_t node, struct stamp *ret_stamp)
 {
@@ -144,7 +165,8 @@ static bool follow(struct core *core, struct commands *out)
             command->epoch = record_newest_rule(record)->epoch;
             command->upstream = primary;
         }
-        if (last->failures > 0 && record_find_hold(record, i) == NULL) {
+        if (last->failures > 0 && record_find_hold(record, i) == NULL &&
+            strcmp(core_task_failure(core, last).code, REASON_CATCHING_UP) != 0) {
             (void)reason_wait_for(core, last,
                                   PROBLEM(.code = "follow_failed", .subject = view_name(core, i),
                                           .message = PHRASE("%s does not follow %s", view_name(core, i),
@@ -171,7 +193,8 @@ static bool assign_duty(struct core *core, struct commands *out)
         (void)task_propose(core, out, ENTRY_DUTY, &entry);
         entry->node = i;
         entry->duty = find_duty(core, i);
-        (void)snprintf(entry->text, sizeof entry->text, "%.250s", why);
+        (void)snprintf(entry->text, sizeof entry->text, "%s%.220s", after_clones[count_clones(record, i)],
+                       why);
         return true;
     }
     return false;
@@ -258,6 +281,14 @@ static bool was_copied_by_hand(const struct core *core, uint32_t node)
            strcmp(stamp.node, view_name(core, record_acting_primary(&core->record))) == 0;
 }
 
+bool core_repair_has_reached_agent(const struct core *core, uint32_t node)
+{
+    enum { CONNECT_MS = 1000 }; /* A host that answers refuses the connection sooner. */
+    const struct task *task = &core->tasks[COMMAND_REJOIN][node];
+    return task->state == TASK_RUNNING && core->now_ms - task->started_ms > CONNECT_MS &&
+           strcmp(core_task_failure(core, task).code, REASON_AGENT_UNREACHABLE) == 0;
+}
+
 static bool rejoin(struct core *core, struct commands *out)
 {
     const struct record *record = &core->record;
@@ -292,8 +323,13 @@ static bool rejoin(struct core *core, struct commands *out)
             entry->duty = !is_mended && is_final ? DUTY_RECLONE : DUTY_NONE;
             /* A deposed leader's hook for the same duty may still come, and must find a later number in the stamp (R11). */
             entry->rule.number = record->rule_number + 1;
-            (void)snprintf(entry->text, sizeof entry->text, "%s",
-                           entry->duty == DUTY_NONE ? "" : outcome->output);
+            const bool was_cloned = node->duty == DUTY_RECLONE && !is_mended;
+            const unsigned clones = count_clones(record, i);
+            if (node->duty != DUTY_REJOIN || !view_is_streaming(core, i)) {
+                (void)snprintf(entry->text, sizeof entry->text, "%s%.220s",
+                               after_clones[clones + (was_cloned && clones < CLONES_IN_A_ROW_MAX)],
+                               entry->duty == DUTY_NONE ? NOT_STREAMING_YET : outcome->output);
+            }
             return true;
         }
         if (record_find_hold(record, i) != NULL) {
@@ -304,12 +340,12 @@ static bool rejoin(struct core *core, struct commands *out)
                                duty_names[node->duty], core->cluster, view_name(core, i)));
             continue;
         }
-        if (is_final) {
-            (void)wait_because(
-                core, .code = "repair_failed", .subject = view_name(core, i),
-                .message = PHRASE("%s could not be re-cloned: %.130s", view_name(core, i), outcome->output),
-                .hint = PHRASE("Fix the cause, then run \"pgregent node reclone %s %s\".", core->cluster,
-                               view_name(core, i)));
+        if (is_final || core_has_given_up_cloning(core, i)) {
+            (void)wait_because(core, .code = "repair_failed", .subject = view_name(core, i),
+                               .message = PHRASE("%s could not be re-cloned: %.130s", view_name(core, i),
+                                                 is_final ? outcome->output : CLONES_IN_VAIN),
+                               .hint = PHRASE("Fix the cause, then run \"pgregent node reclone %s %s\".",
+                                              core->cluster, view_name(core, i)));
             continue;
         }
         const struct task *tried = &core->tasks[COMMAND_FOLLOW][i];
@@ -346,7 +382,7 @@ static bool rejoin(struct core *core, struct commands *out)
             (void)wait_because(
                 core, .code = REASON_REPAIR_NEEDED, .subject = view_name(core, i),
                 .message = PHRASE("%s can be repaired only when its host answers again", view_name(core, i)));
-        } else if (last->failures > 0) { /* Also while it is being tried again. */
+        } else if (last->failures > 0 && !core_repair_has_reached_agent(core, i)) { /* Also during a retry. */
             (void)reason_wait_for(
                 core, last,
                 PROBLEM(.code = "repair_failed", .subject = view_name(core, i),
@@ -355,6 +391,28 @@ static bool rejoin(struct core *core, struct commands *out)
                                               : "%s has to be %s, and the last attempt failed",
                                           view_name(core, i),
                                           node->duty == DUTY_RECLONE ? "re-cloned" : "rewound")));
+        }
+    }
+    return false;
+}
+
+/* The entry changes only duty_why and duty_epoch, which no later recovery takes for a repair of its own. */
+static bool conclude_repairs(struct core *core, struct commands *out)
+{
+    const struct record *record = &core->record;
+    for (uint32_t i = 0; i < core->n_slots && record->epoch == record->committed_epoch; i++) {
+        const struct node *node = &record->nodes[i];
+        if (!view_exists(core, i) || node->duty != DUTY_NONE || node->duty_why[0] == '\0' ||
+            node->promoted_epoch != 0) {
+            continue;
+        }
+        /* An earlier answer may show the connection of its former files. */
+        if (view_after(core, record->primary, core->tasks[COMMAND_REJOIN][i].ended_ms + TICK_MS) != NULL &&
+            (view_is_streaming(core, i) || i == record->primary)) {
+            struct entry *entry;
+            (void)task_propose(core, out, ENTRY_DUTY, &entry);
+            entry->node = i;
+            return true;
         }
     }
     return false;
@@ -453,6 +511,7 @@ const struct row follower_rows[] = {
     {620, WHEN_SERVING | WHEN_PROMOTED, assign_duty, "mark a diverged node for rewind or re-clone (R9, R10)"},
     {625, WHEN_SERVING, fence_strays, "fence every other node that could serve writes (R11)"},
     {630, WHEN_SERVING | WHEN_PROMOTED, rejoin, "rewind or re-clone a node (R11)"},
+    {632, WHEN_STEADY, conclude_repairs, "record that a repaired node streams"},
     {635, WHEN_STEADY, cascade_attach, "move a standby from the primary to its replicate_from (R9)"},
     {640, WHEN_SERVING, announce_replicas, "tell the frontends which standbys can be read"},
     {642, WHEN_STEADY, run_hooks_again, "run a hook again at an operator's request"},

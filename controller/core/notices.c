@@ -101,8 +101,10 @@ static bool describe(const struct record *record, const struct entry *entry, con
         return true;
     case ENTRY_DUTY:
         (void)snprintf(ret_text, TEXT_SIZE,
-                       entry->duty == DUTY_NONE ? "%s is repaired" : "%s has to be %s%s%.180s", node,
-                       entry->duty == DUTY_RECLONE ? "re-cloned" : "rewound", colon_before(entry->text),
+                       entry->duty != DUTY_NONE ? "%s has to be %s%s%.180s"
+                       : entry->text[0] != '\0' ? "%s runs as a standby again, and is catching up"
+                                                : "%s is repaired",
+                       node, entry->duty == DUTY_RECLONE ? "re-cloned" : "rewound", colon_before(entry->text),
                        entry->text);
         return true;
     case ENTRY_DRAIN:

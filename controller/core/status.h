@@ -10,6 +10,13 @@ nodeset core_candidates(const struct core *core);
 /* Does a majority of the controllers get no answer from the host of @node, not even a refusal? */
 bool core_host_is_silent(const struct core *core, uint32_t node);
 
+/* Then the next clone waits for an operator. duty_why has the cause. */
+#define CLONES_IN_VAIN "two clones in a row did not lead to streaming"
+bool core_has_given_up_cloning(const struct core *core, uint32_t node);
+
+/* The last attempt at the node's repair found no agent, and the running one has: that failure is no news any more. */
+bool core_repair_has_reached_agent(const struct core *core, uint32_t node);
+
 /* What keeps new sessions from @node, if a majority of the controllers reports an obstacle: the report of the one that
  * has seen it for longest. NULL: none does. */
 const struct opinion *core_node_obstacle(const struct core *core, uint32_t node);

@@ -3,7 +3,9 @@
 
 #include "base/container.h"
 #include "base/json_stream.h"
+#include "cluster/archive_reader.h"
 #include "controller/core/hold.h"
+#include "controller/core/status.h"
 #include "controller/diagnosis/internal.h"
 
 /* The subject is the node. */
@@ -92,6 +94,7 @@ static void report_repair(struct report *report, uint32_t slot)
             core_task_failure(core, &core->tasks[COMMAND_REJOIN][slot]));
         break;
     case REPAIR_FAILED:
+        failed = core_has_given_up_cloning(core, slot) ? PHRASE("%s: " CLONES_IN_VAIN, failed) : failed;
         add(report, REPORT_ERROR, slot,
             PROBLEM(.code = REASON_REPAIR_FAILED, .message = failed, .detail = failure,
                     .hint = PHRASE("Run \"pgregent hooks %s\" for the output. After fixing the cause, run "
@@ -182,6 +185,22 @@ static void report_silent_under_repair(struct report *report, uint32_t slot)
 
 /* --- Servers that do */
 
+static void report_catching_up(struct report *report, uint32_t slot, const struct node_status *status)
+{
+    uint64_t bytes;
+    add(report, REPORT_NOTICE, slot,
+        PROBLEM(.code = REASON_CATCHING_UP,
+                .message = PHRASE(node_reads_archive(report->core, slot)
+                                      ? "%s is catching up from the WAL archive"
+                                      : "%s is catching up after its repair, and does not stream yet",
+                                  report_node_name(report, slot)),
+                .detail =
+                    node_lag(report->core, status, &bytes)
+                        ? PHRASE("It has %llu MB of WAL left to replay.", (unsigned long long)bytes >> 20)
+                        : NULL,
+                .hint = PHRASE("Follow it with \"pgregent status %s --wait\".", report->cluster)));
+}
+
 static void report_not_streaming(struct report *report, uint32_t slot, const struct observation *seen)
 {
     const struct task *follow = &report->core->tasks[COMMAND_FOLLOW][slot];
@@ -246,6 +265,8 @@ static void report_replication(struct report *report, uint32_t slot, const struc
                          report->input->writes->has_setting && !record_is_recovering(report->record);
     if (seen != NULL && is_promoted_in_pause(report->record, slot, seen)) {
         report_promoted_in_pause(report, slot);
+    } else if (should_stream && node_repair(report->core, slot, &(const char *){NULL}) == REPAIR_RUNNING) {
+        report_catching_up(report, slot, status);
     } else if (seen != NULL && should_stream && !status->streaming) {
         report_not_streaming(report, slot, seen);
     } else if (follow->failures > 0 && should_stream && is_waited_for(report->core, name)) {

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/error.h"
+#include "cluster/archive_reader.h"
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
 #include "controller/core/hold.h"
@@ -141,6 +143,29 @@ unsigned nodes_count_able(const struct core *core)
     return n;
 }
 
+bool node_reads_archive(const struct core *core, uint32_t slot)
+{
+    const struct task *follow = &core->tasks[COMMAND_FOLLOW][slot];
+    return follow->failures > 0 && strcmp(core_task_failure(core, follow).code, REASON_CATCHING_UP) == 0;
+}
+
+/* From the archive, or with the WAL that came with its repair. */
+static bool is_catching_up(const struct core *core, uint32_t slot)
+{
+    struct node_status status;
+    core_node_status(core, slot, &status);
+    const struct task *follow = &core->tasks[COMMAND_FOLLOW][slot];
+    const bool replays =
+        core->record.nodes[slot].duty_why[0] != '\0' && status.latest != NULL &&
+        status.latest->observation.in_recovery &&
+        (follow->failures == 0 ||
+         (follow->code == ERR_TIMEOUT &&
+          strcmp(core_task_failure(core, follow).code, REASON_ARCHIVE_UNREADABLE) != 0 &&
+          strcmp(status.latest->observation.replay_wait, "RecoveryRetrieveRetryInterval") != 0));
+    return !status.streaming && status.verdict == VERDICT_UP && !core->record.nodes[slot].fenced &&
+           (node_reads_archive(core, slot) || replays);
+}
+
 enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure)
 {
     const struct record *record = &core->record;
@@ -148,7 +173,11 @@ enum repair node_repair(const struct core *core, uint32_t slot, const char **ret
     const struct task *task = &core->tasks[COMMAND_REJOIN][slot];
     *ret_failure = "";
     if (node->duty == DUTY_NONE) {
-        return REPAIR_NONE;
+        return is_catching_up(core, slot) ? REPAIR_RUNNING : REPAIR_NONE;
+    }
+    if (core_has_given_up_cloning(core, slot)) {
+        *ret_failure = node->duty_why;
+        return REPAIR_FAILED;
     }
     if (record_find_hold(record, slot) != NULL) {
         return REPAIR_WAITING;
@@ -167,8 +196,9 @@ enum repair node_repair(const struct core *core, uint32_t slot, const char **ret
         return REPAIR_WAITING;
     }
     /* A retry counts as running once it has lasted longer than the failures that come at once. */
-    bool is_running = task->state == TASK_RUNNING &&
-                      (task->failures == 0 || core->now_ms - task->started_ms > RETRY_PROVES_MS);
+    bool is_running =
+        task->state == TASK_RUNNING && (task->failures == 0 || core_repair_has_reached_agent(core, slot) ||
+                                        core->now_ms - task->started_ms > RETRY_PROVES_MS);
     if (!is_running && task->failures > 0) {
         *ret_failure = task->text;
         return REPAIR_RETRYING;

@@ -38,7 +38,9 @@ unsigned nodes_count_able(const struct core *core);
 
 /* The progress of a rewind or re-clone. A failed one is not retried until an operator asks. */
 enum repair { REPAIR_NONE, REPAIR_WAITING, REPAIR_RUNNING, REPAIR_RETRYING, REPAIR_FAILED };
-/* @ret_failure: why the last attempt failed, or "". */
+/* It has no duty, and catches up from the WAL archive. */
+bool node_reads_archive(const struct core *core, uint32_t slot);
+/* It runs until the node streams, also from the archive. @ret_failure: why the last attempt failed, or "". */
 enum repair node_repair(const struct core *core, uint32_t slot, const char **ret_failure);
 
 #endif

@@ -178,8 +178,9 @@ void rules_check_proposal(struct world *world, unsigned by, const struct entry *
         entry->recovery.kept_lsn < controller->core.waiting.kept_lsn) {
         check_failed(world, "R14: c%u forces a failover at a higher price than was agreed to", by + 1);
     }
-    /* Row 100 does what an operator asks for, also twice. */
-    if (entry->kind == ENTRY_DUTY && entry->row != 100 && entry->duty == record->nodes[entry->node].duty) {
+    /* Row 100 does what an operator asks for, also twice. Row 632 clears duty_why. */
+    if (entry->kind == ENTRY_DUTY && entry->row != 100 && entry->duty == record->nodes[entry->node].duty &&
+        (entry->row != 632 || strcmp(entry->text, record->nodes[entry->node].duty_why) == 0)) {
         check_failed(world, "R1: c%u records what is on record, and will do so again: the duty of pg%u",
                      by + 1, entry->node + 1);
     }

@@ -123,6 +123,10 @@ static void move_on(struct world *world, enum sequel how)
     const bool is_off_record = world->servers[primary].was_demoted &&
                                postgres_timeline(&world->servers[primary]) != record->timeline;
     const nodeset heirs = how == SEQUEL_LOSS ? let_local_standbys_lag(world) : 0;
+    nodeset repaired = 0; /* Before this move. The entry that says so may come after it. */
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        repaired |= record->nodes[i].duty_why[0] != '\0' ? NODE_BIT(i) : 0;
+    }
     world->cloned = 0;
     if (how == SEQUEL_SWITCHOVER || !world_can_lose(world, 1)) {
         wait_for_probes(world);
@@ -148,7 +152,7 @@ static void move_on(struct world *world, enum sequel how)
     }
     /* A standby that was away may get onto the new timeline through the old primary, and then its stamp is too old (R10). */
     for (unsigned i = 0; i < world->options.servers && !is_off_record; i++) {
-        bool was_there = (lost & NODE_BIT(i)) == 0 && i != record->primary;
+        bool was_there = ((lost | repaired) & NODE_BIT(i)) == 0 && i != record->primary;
         if (i == primary ? (world->cloned & NODE_BIT(i)) != 0
                          : was_there && record->nodes[i].duty_epoch > epoch) {
             check_failed(world, "L4: a good server is cloned, or a standby rewound, for nothing: pg%u",

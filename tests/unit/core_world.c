@@ -120,6 +120,8 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         }
         *server = (struct server){.alive = true, .in_recovery = true, .follows = NO_NODE};
         server->position = w->servers[command->upstream].position;
+        server->is_unfit = w->spoils_copies;
+        server->diverged = w->spoils_copies ? COMMAND_FOLLOW : COMMAND_NONE;
         break;
     }
     case COMMAND_FOLLOW:

@@ -71,6 +71,7 @@ struct world {
     enum hook_event slow;      /* Its hooks never end. */
     enum hook_event refused;   /* Its hooks exit with 2. */
     bool has_lost_commits;     /* An agent holds any server that it may hold. */
+    bool spoils_copies;        /* FOLLOW finds that a repaired server needs a clone. */
     enum hook_event repaired;  /* What the last server was repaired by. */
     uint64_t hook_deadline_ms; /* Of the last command that was refused. */
 };

@@ -38,7 +38,8 @@ static void test_row_105_people_hear_what_happens(void **state)
     w->servers[PG1].alive = false;
     pass(w, 10000);
     expect_told(w, "failover started: pg1 is down: connection refused (2 of 3 controllers)\n"
-                   "failover finished: pg2 is the primary\npg1 is repaired\n");
+                   "failover finished: pg2 is the primary\n"
+                   "pg1 runs as a standby again, and is catching up\npg1 is repaired\n");
 }
 
 static void test_row_105_people_hear_when_they_are_needed(void **state)

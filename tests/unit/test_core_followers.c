@@ -438,6 +438,41 @@ static void test_row_630_rewinds_nobody_who_can_just_follow(void **state)
     assert_int_equal(w->ran[COMMAND_REJOIN], 0);
 }
 
+static void test_row_630_stops_after_two_clones_that_did_not_stream(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->spoils_copies = true;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 30000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 2);
+    expect_reason(w, "pg3 could not be re-cloned: two clones in a row did not lead to streaming");
+    take_over(w);
+    pass(w, 10000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 2);
+    assert_null(strstr(w->told, "pg3 is repaired"));
+    w->spoils_copies = false;
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 10000);
+    assert_int_equal(w->ran[COMMAND_REJOIN], 3);
+    assert_non_null(strstr(w->told, "pg3 is repaired"));
+    assert_string_equal(w->core.record.nodes[PG3].duty_why, "");
+}
+
+static void test_row_630_forgets_an_agent_that_was_unreachable_before_the_running_attempt(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->failing = COMMAND_REJOIN;
+    problem_keep(&w->failure, PROBLEM(.code = "agent_unreachable", .message = "it refuses"));
+    ask(w, REQUEST_RECLONE, "pg3", false);
+    pass(w, 1000);
+    expect_reason(w, "the last attempt failed");
+    w->stuck = COMMAND_REJOIN;
+    pass(w, 5000);
+    assert_null(strstr(w->core.reason, "failed"));
+}
+
 static void test_row_630_says_why_a_repair_fails(void **state)
 {
     (void)state;
@@ -824,6 +859,8 @@ int main(void)
         cmocka_unit_test(test_row_630_tries_in_a_new_epoch_what_was_refused_in_the_last),
         cmocka_unit_test(test_row_630_clones_nobody_again_because_the_log_is_slow),
         cmocka_unit_test(test_row_630_rewinds_nobody_who_can_just_follow),
+        cmocka_unit_test(test_row_630_stops_after_two_clones_that_did_not_stream),
+        cmocka_unit_test(test_row_630_forgets_an_agent_that_was_unreachable_before_the_running_attempt),
         cmocka_unit_test(test_row_630_says_why_a_repair_fails),
         cmocka_unit_test(test_row_630_takes_only_a_standby_that_waits_to_be_pointed_for_a_copy),
         cmocka_unit_test(test_clients_are_moved_before_servers_are_repaired_and_readers_told),

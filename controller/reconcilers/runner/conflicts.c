@@ -138,7 +138,7 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
         for (uint32_t i = 0; i < NODES_MAX; i++) {
             const struct task *task = &core->tasks[COMMAND_REJOIN][i];
             if (obstacle == REPAIR
-                    ? node_repair(core, i, &failure) == REPAIR_RUNNING
+                    ? record->nodes[i].duty != DUTY_NONE && node_repair(core, i, &failure) == REPAIR_RUNNING
                     : task->state == TASK_RUNNING && task->failures == 0 && !core_host_is_silent(core, i)) {
                 return because(.code = REASON_REPAIR_RUNNING, .subject = record->nodes[i].spec.name,
                                .message = PHRASE("%s is being repaired", record->nodes[i].spec.name),

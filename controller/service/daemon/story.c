@@ -312,6 +312,9 @@ static void tell_duty(struct story *story, const struct core *core, const struct
                      .message =
                          PHRASE("%s must be %s: %s", name_of(core, node), is_clone ? "re-cloned" : "rewound",
                                 entry->text[0] != '\0' ? entry->text : "an operator asked for it")));
+    } else if (entry->text[0] != '\0') { /* Another entry follows when it streams. */
+        story->down |= NODE_BIT(node);
+        return;
     } else if (repair == HOOK_NONE || story->tasks[COMMAND_REJOIN][node].has_failed) {
         tell(core, LOG_LEVEL_INFO, "standby.rejoined", node, "%s has rejoined as a standby",
              name_of(core, node));
@@ -322,7 +325,7 @@ static void tell_duty(struct story *story, const struct core *core, const struct
              (double)(core->now_ms - story->repair_since_ms[node]) / 1000);
     }
     story->repairs[node] = story->attempts[node] = HOOK_NONE;
-    story->down |= NODE_BIT(node); /* Until it is seen streaming. */
+    story->down |= entry->duty != DUTY_NONE ? NODE_BIT(node) : 0; /* Until it is seen streaming. */
 }
 
 /* --- Entries. */
