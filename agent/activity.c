@@ -1,7 +1,10 @@
 #include "agent/activity.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 
 #include "agent/postmaster.h"
 
@@ -54,39 +57,69 @@ bool title_is_session(const char *title)
     return strpbrk(rest != NULL ? rest : names, "([") != NULL;
 }
 
+struct wanted {
+    const char *data, *role;
+};
+
 /* cluster_name comes before the role, and may begin like it. */
-static bool has_role(pid_t pid, const char *role)
+static bool is_wanted(pid_t pid, const void *data)
 {
+    const struct wanted *wanted = data;
     char title[256];
     (void)file_head(TEXT("/proc/%d/cmdline", pid), title, sizeof title);
-    return strstr(TEXT("%s ", title), TEXT(": %s ", role)) != NULL && !title_is_session(title);
+    return strstr(TEXT("%s ", title), TEXT(": %s ", wanted->role)) != NULL && !title_is_session(title) &&
+           process_runs_in(pid, wanted->data);
 }
 
-static pid_t find_process(const char *data, const char *role)
+/* 0: unknown. */
+static uint64_t count_written_sectors(const char *data)
 {
-    struct processes all;
-    (void)processes_of_server(data, &all);
-    for (size_t i = 0; i < all.n; i++) {
-        if (has_role(all.pids[i], role)) {
-            return all.pids[i];
-        }
+    struct stat status;
+    char text[256] = "", sectors[24] = "";
+    if (stat(data, &status) == 0) {
+        (void)file_head(TEXT("/sys/dev/block/%u:%u/stat", major(status.st_dev), minor(status.st_dev)), text,
+                        sizeof text);
     }
-    return 0;
+    return sscanf(text, "%*s %*s %*s %*s %*s %*s %23s", sectors) == 1 ? strtoull(sectors, NULL, 10) : 0;
 }
 
 void activity_look(struct activity *activity, const char *data, const char *role, uint64_t now_ms)
 {
     char status[4096], wchan[64], title[256];
+    struct processes found;
     if (now_ms - activity->looked_ms < LOOKS_APART_MS) {
         return;
     }
     if (activity->pid == 0 || !process_runs_in(activity->pid, data)) {
-        *activity = (struct activity){.pid = find_process(data, role)};
+        const bool exists = processes_find(is_wanted, &(struct wanted){data, role}, &found) > 0;
+        *activity = (struct activity){.pid = exists ? found.pids[0] : 0};
     }
     activity->looked_ms = now_ms;
-    if (activity->pid != 0) {
-        activity_note(activity, file_head(TEXT("/proc/%d/status", activity->pid), status, sizeof status),
-                      file_head(TEXT("/proc/%d/wchan", activity->pid), wchan, sizeof wchan),
-                      file_head(TEXT("/proc/%d/cmdline", activity->pid), title, sizeof title), now_ms);
+    if (activity->pid == 0) {
+        return;
     }
+    activity_note(activity, file_head(TEXT("/proc/%d/status", activity->pid), status, sizeof status),
+                  file_head(TEXT("/proc/%d/wchan", activity->pid), wchan, sizeof wchan),
+                  file_head(TEXT("/proc/%d/cmdline", activity->pid), title, sizeof title), now_ms);
+    /* In syncfs() it sleeps until the kernel has written everything. */
+    const uint64_t written = *find_value(status, "\nState:\t") == 'D' ? count_written_sectors(data) : 0;
+    activity->moved_ms = activity->written != 0 && written > activity->written ? now_ms : activity->moved_ms;
+    activity->written = written;
+}
+
+/* Crash recovery ends with a checkpoint, for which the startup process only waits. */
+bool work_look(struct work *work, const char *data, uint64_t now_ms)
+{
+    struct postmaster postmaster;
+    const bool runs = postmaster_read(data, &postmaster),
+               starts = runs && strcmp(postmaster.status, "starting") == 0;
+    if (starts) {
+        activity_look(&work->startup, data, "startup", now_ms);
+    }
+    if (starts || (runs && strcmp(postmaster.status, "stopping") == 0)) {
+        activity_look(&work->checkpointer, data, "checkpointer", now_ms);
+    }
+    const bool has_moved = work->startup.moved_ms == now_ms || work->checkpointer.moved_ms == now_ms;
+    work->moved_ms = has_moved ? now_ms : work->moved_ms;
+    return has_moved;
 }

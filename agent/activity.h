@@ -17,7 +17,17 @@ struct activity {
     bool was_busy;
     uint64_t switches; /* How often it has given up the processor. */
     uint64_t segment;  /* The highest in its title so far. */
+    uint64_t written;  /* Sectors of its disk, if it was waiting for that. */
 };
+
+/* Of a start or shutdown. All zeroes before the first look. */
+struct work {
+    uint64_t moved_ms;
+    struct activity startup, checkpointer;
+};
+
+/* Returns whether the server in @data is starting or stopping, and has made progress since the last look. */
+bool work_look(struct work *work, const char *data, uint64_t now_ms);
 
 /* Is @title, a /proc/PID/cmdline, that of a client's session or a WAL sender? It begins with names that the client has
  * chosen, and so can look like that of any other process, but "HOST(PORT)" or "[local]" follows. */

@@ -30,7 +30,7 @@ bool process_runs_in(pid_t pid, const char *data); /* As part of a server: an op
 /* @parent points to a pid_t, as processes_find() needs it. */
 bool process_is_child(pid_t pid, const void *parent);
 
-enum { PROCESSES_MAX = 4096 };
+enum { PROCESSES_MAX = 4096 }; /* A server may have more, so a search for certain ones has to filter. */
 
 struct processes {
     size_t n;

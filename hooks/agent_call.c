@@ -210,6 +210,10 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
                err->message);
         return;
     }
+    if (json_object_get(answer, "progress") != NULL) {
+        (void)uv_timer_again(&call->deadline);
+        return;
+    }
     const json_t *code = json_object_get(answer, "code");
     if (!json_is_integer(code) || json_integer_value(code) < AGENT_DONE ||
         (json_integer_value(code) > AGENT_REFUSED && json_integer_value(code) != AGENT_HELD)) {
@@ -234,7 +238,7 @@ void agent_call_start(struct agent_call *call, uv_loop_t *loop, const struct age
     *call = (struct agent_call){.data = call->data, .code = AGENT_TRY_LATER, .cb = cb};
     (void)uv_timer_init(loop, &call->deadline);
     call->deadline.data = call;
-    (void)uv_timer_start(&call->deadline, on_deadline, order->timeout_ms, 0);
+    (void)uv_timer_start(&call->deadline, on_deadline, order->timeout_ms, order->timeout_ms);
     call->link = agent_link_open(loop, order, on_answer, call, &err);
     if (call->link == NULL) {
         finish(call, err.code, err.message);

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/memory.h"
+#include "cluster/progress.h"
 #include "cluster/reasons.h"
 #include "hooks/agent_call.h"
 
@@ -66,6 +67,9 @@ json_t *agent_hook_compose_arguments(const struct hook_context *context, const s
     put_text(arguments, "checkpoint", context->checkpoint);
     if (context->event == HOOK_REJOIN || context->event == HOOK_RECLONE) {
         (void)json_object_set_new(arguments, "disown_wal", json_true());
+    }
+    if (context->event != HOOK_CHECK && context->event != HOOK_FENCE) {
+        (void)json_object_set_new(arguments, AGENT_REPORTS_PROGRESS, json_true());
     }
     if (context->is_listed) {
         (void)json_object_set_new(arguments, "listed", json_true());

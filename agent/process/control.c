@@ -75,7 +75,7 @@ static void log_refusal(const char *why)
 static void on_answer(void *data, const json_t *answer)
 {
     struct client *client = data;
-    client->operation = NULL;
+    client->operation = json_object_get(answer, "progress") != NULL ? client->operation : NULL;
     json_stream_write(&client->stream, answer);
 }
 

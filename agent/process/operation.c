@@ -50,11 +50,14 @@ static bool on_answer(void *data, json_t *answer)
 {
     struct operation *operation = data;
     operation_cb cb = operation->cb;
-    operation_abandon(operation);
+    const bool goes_on = json_object_get(answer, "progress") != NULL;
+    if (!goes_on) {
+        operation_abandon(operation);
+    }
     if (cb != NULL) {
         cb(operation->data, answer);
     }
-    return false;
+    return goes_on;
 }
 
 static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)

@@ -9,7 +9,8 @@
 
 struct operation;
 
-/* @answer is borrowed for the call. The operation is gone afterwards. */
+/* @answer is borrowed for the call. The operation is gone afterwards, unless that only reports progress, as a
+ * request can ask it to (cluster/progress.h). */
 typedef void (*operation_cb)(void *data, const json_t *answer);
 
 /* @cb, which may be NULL, runs once from the loop. NULL: no worker was started, for the reason @err. */

@@ -40,7 +40,7 @@ static struct {
     uint64_t attempts_ms[ATTEMPTS_MAX]; /* The newest first; 0: none. */
     unsigned n_failures;                /* In a row. */
     char error[512];
-    struct activity startup; /* Until the server accepts connections. */
+    struct work startup; /* Until the server accepts connections. */
 } restarter;
 
 static void forget_crash(void)
@@ -182,9 +182,9 @@ static void look_at_startup(void)
         return;
     }
     if (!postmaster_read(data, &postmaster)) {
-        restarter.startup = (struct activity){0};
+        restarter.startup = (struct work){0};
     } else if (strcmp(postmaster.status, "starting") == 0) {
-        activity_look(&restarter.startup, data, "startup", clock_now_ms());
+        (void)work_look(&restarter.startup, data, clock_now_ms());
     }
 }
 

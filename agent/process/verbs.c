@@ -38,6 +38,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/archive_reader.h"
+#include "cluster/progress.h"
 #include "cluster/repository.h"
 #include "cluster/slot_names.h"
 
@@ -101,6 +102,7 @@ static const struct verb {
     {"hold_archiver", verb_hold_archiver, READS},             /* archiver.h */
     {"can_skip_checkpoint", verb_can_skip_checkpoint, READS}, /* last_wal.h */
     {"confirm_demote", verb_confirm_demote, READS},           /* server.h */
+    {AGENT_WATCH_CHECKPOINT, verb_watch_checkpoint, IGNORES}, /* server.h */
     {"unblock", verb_unblock, READS},                         /* unblock.h */
     {AGENT_READ_ARCHIVE, verb_read_archive, READS},           /* wal_archive.h */
     {"certificates", verb_certificates, IGNORES},             /* certificates.h */
@@ -224,8 +226,8 @@ static void read_request(struct job *job, const json_t *request)
     uint64_t epoch = json_count_at(request, "epoch"), timeout_ms = json_count_at(request, "timeout_ms");
     timeout_ms = timeout_ms < TIMEOUT_MOST_MS ? timeout_ms : TIMEOUT_MOST_MS;
     job->started_ms = clock_now_ms();
-    job->deadline_ms =
-        job->started_ms + timeout_ms - (timeout_ms > 5 * ANSWER_MARGIN_MS ? ANSWER_MARGIN_MS : 0);
+    job->timeout_ms = timeout_ms - (timeout_ms > 5 * ANSWER_MARGIN_MS ? ANSWER_MARGIN_MS : 0);
+    job->deadline_ms = job->started_ms + job->timeout_ms;
     job->verb = json_text_at(request, "verb");
     job->epoch = (uint32_t)epoch;
     job->stamp_text = json_text_at(request, "stamp");
@@ -253,7 +255,7 @@ void worker_main(void)
     const struct verb *verb = find_verb(job.verb);
     bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
     /* These mostly find nothing to do. */
-    if ((settles || strcmp(job.verb, "certificates") == 0 || strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
+    if ((settles || (verb != NULL && verb->access == IGNORES) || strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
         config.log_level == LOG_LEVEL_INFO) {
         log_configure(LOG_LEVEL_WARNING, config.log_format == AGENT_LOG_JSON);
     }

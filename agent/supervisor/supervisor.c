@@ -194,7 +194,7 @@ static void stop_services(size_t first, size_t end)
     }
 }
 
-/* It ends by itself within 75 s. */
+/* It ends by itself, unless the checkpoint before a switchover makes progress. */
 static void announce_stop(void)
 {
     if (path_exists(AGENT_CONFIG_FILE)) {

@@ -68,17 +68,16 @@ static bool read_title(pid_t pid, char ret_file[ARCHIVER_FILE_SIZE])
     return archiver_parse_title(file_head(TEXT("/proc/%d/cmdline", pid), title, sizeof title), ret_file);
 }
 
+static bool is_archiver(pid_t pid, const void *data)
+{
+    char file[ARCHIVER_FILE_SIZE];
+    return read_title(pid, file) && process_runs_in(pid, data);
+}
+
 static pid_t find_archiver(const char *data)
 {
-    struct processes all;
-    char file[ARCHIVER_FILE_SIZE];
-    (void)processes_of_server(data, &all);
-    for (size_t i = 0; i < all.n; i++) {
-        if (read_title(all.pids[i], file)) {
-            return all.pids[i];
-        }
-    }
-    return 0;
+    struct processes found;
+    return processes_find(is_archiver, data, &found) > 0 ? found.pids[0] : 0;
 }
 
 static bool is_in_group(pid_t pid, const void *leader)

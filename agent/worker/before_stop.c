@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "agent/activity.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "agent/worker/archiver.h"
@@ -15,7 +16,7 @@
 #include "base/clock.h"
 
 enum {
-    WAIT_MS = 75000, /* A checkpoint and a switchover, within systemd's default limit of 90 s. */
+    WAIT_MS = 75000, /* For the switchover, from the last progress of the checkpoint before it. */
     AGENT_RESTART_MS = 2500,
     LOOK_EVERY_MS = 20,
 };
@@ -34,14 +35,17 @@ static const char *await_answer(const struct agent_config *config, pid_t postmas
                                 size_t size)
 {
     const char *prefix = TEXT("%d ", postmaster);
-    uint64_t begun_ms = clock_now_ms(), alive_ms = begun_ms;
+    uint64_t moved_ms = clock_now_ms(), alive_ms = moved_ms;
+    struct activity checkpointer = {0};
     for (; !starts_with(file_head(ANSWER_PATH(config), buffer, size), prefix); uv_sleep(LOOK_EVERY_MS)) {
         uint64_t now = clock_now_ms();
         alive_ms = lock_agent_is_running(config->state_dir) ? now : alive_ms;
         if (now - alive_ms > AGENT_RESTART_MS) {
             return "the agent is not running, so the controllers were not told";
         }
-        if (now - begun_ms > WAIT_MS) {
+        activity_look(&checkpointer, config->data_dir, "checkpointer", now);
+        moved_ms = checkpointer.moved_ms == now ? now : moved_ms;
+        if (now - moved_ms > WAIT_MS) {
             return "the controllers did not move the clients away in time";
         }
     }

@@ -27,23 +27,19 @@ bool server_ended_abruptly(const char *data)
 }
 
 /* A postmaster, with or without its file, or an operator's `postgres --single`. Orphans have titles instead. */
-static bool is_in_use(const struct job *job)
+static bool is_user(pid_t pid, const void *data)
 {
-    struct processes all;
     char command[16];
-    (void)processes_of_server(job->data, &all);
-    for (size_t i = 0; i < all.n; i++) {
-        (void)file_head(TEXT("/proc/%d/cmdline", all.pids[i]), command, sizeof command);
-        if (*command != '\0' && !starts_with(command, "postgres: ")) {
-            return true;
-        }
-    }
-    return false;
+    return process_runs_in(pid, data) &&
+           *file_head(TEXT("/proc/%d/cmdline", pid), command, sizeof command) != '\0' &&
+           !starts_with(command, "postgres: ");
 }
 
 static bool is_down_unplanned(const struct job *job)
 {
-    return journal_has_server(job) && planned_stop_read(job->config, NULL) == STOP_NONE && !is_in_use(job);
+    struct processes users;
+    return journal_has_server(job) && planned_stop_read(job->config, NULL) == STOP_NONE &&
+           processes_find(is_user, job->data, &users) == 0;
 }
 
 /* PostgreSQL refuses to start beside orphans, and with a postmaster.pid that is empty or names a reused pid. */

@@ -11,9 +11,10 @@
 #include "agent/lock.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
+#include "cluster/progress.h"
 #include "cluster/reasons.h"
 
-enum { LINE_SIZE = 1024 };
+enum { LINE_SIZE = 1024, LOOK_EVERY_MS = 100, EXTEND_EVERY_MS = 250 };
 
 /* Keeps the end, as ASCII: the text may come from any program, in any encoding. */
 static void append(struct job *job, const char *prefix, const char *line)
@@ -200,8 +201,34 @@ uint64_t job_remaining_ms(const struct job *job)
     return job->deadline_ms > now ? job->deadline_ms - now : 0;
 }
 
+bool job_reports_progress(const struct job *job)
+{
+    return json_is_true(json_object_get(job->arguments, AGENT_REPORTS_PROGRESS));
+}
+
+void job_extend(struct job *job)
+{
+    const uint64_t now = clock_now_ms();
+    if (now - job->extended_ms < EXTEND_EVERY_MS || now + job->timeout_ms <= job->deadline_ms) {
+        return;
+    }
+    job->extended_ms = now;
+    job->deadline_ms = now + job->timeout_ms;
+    if (job_reports_progress(job) && !job->has_answered) {
+        (void)dprintf(WORKER_FD, "{\"progress\": true}\n");
+    }
+}
+
 void job_wait(struct job *job, unsigned ms, const char *what)
 {
+    const uint64_t now = clock_now_ms();
+    if (*job->data != '\0' && now - job->started_ms >= EXTEND_EVERY_MS &&
+        now - job->looked_ms >= LOOK_EVERY_MS) {
+        job->looked_ms = now;
+        if (work_look(&job->server_work, job->data, now)) {
+            job_extend(job);
+        }
+    }
     if (job_remaining_ms(job) == 0) {
         job_try_later(job,
                       PROBLEM(.code = "operation_timed_out", .message = TEXT("%s within the timeout", what)));
@@ -223,6 +250,10 @@ void job_wait_attended(struct job *job, unsigned ms, const char *what)
 void job_progress(struct job *job, const char *phase, uint64_t bytes, uint64_t total_bytes)
 {
     uint64_t now = clock_now_ms();
+    if (bytes != job->last_bytes) {
+        job->last_bytes = bytes;
+        job_extend(job);
+    }
     if (job->phase == NULL || strcmp(job->phase, phase) != 0 || bytes < job->phase_bytes) {
         job->phase = phase;
         job->phase_ms = now;

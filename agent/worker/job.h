@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+#include "agent/activity.h"
 #include "agent/config.h"
 #include "agent/files.h"
 #include "base/problem.h"
@@ -29,6 +30,7 @@ struct job {
     uint64_t system_identifier;
     const json_t *arguments; /* May be NULL. */
     uint64_t deadline_ms;    /* clock_now_ms() */
+    uint64_t timeout_ms;     /* From the last progress to that deadline. */
     bool is_joining;         /* `pgregent join` has started it, and shows its standard error (clone.h). */
 
     json_t *result; /* For the verb to set. */
@@ -53,7 +55,9 @@ struct job {
     bool has_answered;
     uint64_t started_ms;
     const char *phase;
-    uint64_t phase_ms, phase_bytes;
+    uint64_t phase_ms, phase_bytes, last_bytes;
+    struct work server_work;
+    uint64_t looked_ms, extended_ms;
 };
 
 /* These add a line to the answer and to the agent's log. The last is a finding of `check`. */
@@ -85,7 +89,12 @@ bool job_is_abandoned(void);
 
 uint64_t job_remaining_ms(const struct job *job);
 
-/* Sleeps, or fails with "@what within the timeout". The second also fails once the job is abandoned. */
+/* The work has made progress, so the timeout begins anew, here and at the controller (cluster/progress.h). */
+void job_extend(struct job *job);
+bool job_reports_progress(const struct job *job); /* The controller knows of that. */
+
+/* Sleeps, or fails with "@what within the timeout". A start or shutdown that makes progress extends the job. The second
+ * also fails once the job is abandoned. */
 void job_wait(struct job *job, unsigned ms, const char *what);
 void job_wait_attended(struct job *job, unsigned ms, const char *what);
 

@@ -42,7 +42,7 @@ static const char flush_sql[] =
 /* One synchronous standby must have all WAL, and the others get some time. pg_receivewal and others
  * without a name of ours report less than they have. */
 #define SENT_SQL                                                                                             \
-    "SELECT bool_or(has_all AND sync_priority > 0)"                                                          \
+    "SELECT CASE WHEN %s THEN bool_and(has_all) ELSE bool_or(has_all AND sync_priority > 0) END"             \
     " AND (bool_and(has_all) OR now() > to_timestamp(%s) + '%dms') FROM (SELECT sync_priority,"              \
     " coalesce(CASE WHEN application_name ~ '_e[0-9]+$' THEN flush_lsn ELSE sent_lsn END"                    \
     " >= pg_current_wal_flush_lsn(), false) AS has_all"                                                      \
@@ -116,14 +116,16 @@ static bool await_true(struct job *job, const struct last_wal *last, const char 
     return false;
 }
 
-bool last_wal_send(struct job *job, const struct last_wal *last, uint64_t end_ms)
+bool last_wal_send(struct job *job, const struct last_wal *last, bool is_asynchronous, uint64_t end_ms)
 {
     char flushed[PHRASE_SIZE];
     return await_true(job, last, TEXT(QUIET_SQL, PQbackendPID(last->anchor)), end_ms,
                       "a session or worker has not exited") &&
            ask(job, last, flush_sql, end_ms, flushed) != NULL &&
-           await_true(job, last, TEXT(SENT_SQL, flushed, SLOW_STANDBY_MS), end_ms,
-                      "no synchronous standby has received all WAL");
+           await_true(job, last, TEXT(SENT_SQL, is_asynchronous ? "true" : "false", flushed, SLOW_STANDBY_MS),
+                      end_ms,
+                      is_asynchronous ? "a standby has not received all WAL"
+                                      : "no synchronous standby has received all WAL");
 }
 
 void last_wal_close(struct last_wal *last)

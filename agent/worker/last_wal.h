@@ -23,9 +23,9 @@ bool last_wal_open(struct job *job, struct last_wal *ret_last);
 /* Begins a fast shutdown, and holds it before its checkpoint. */
 void last_wal_hold_shutdown(const struct job *job, const struct last_wal *last, pid_t postmaster);
 
-/* True: nothing can commit any more, and a synchronous standby has flushed all WAL. Otherwise the job has said why.
- * Waits until clock_now_ms() reaches @end_ms. */
-bool last_wal_send(struct job *job, const struct last_wal *last, uint64_t end_ms);
+/* True: nothing can commit any more, and a synchronous standby has flushed all WAL, or every standby if replication
+ * @is_asynchronous. Otherwise the job has said why. Waits until clock_now_ms() reaches @end_ms. */
+bool last_wal_send(struct job *job, const struct last_wal *last, bool is_asynchronous, uint64_t end_ms);
 
 /* Lets the shutdown go on. */
 void last_wal_close(struct last_wal *last);

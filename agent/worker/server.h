@@ -4,12 +4,12 @@
 
 #include "agent/worker/program.h"
 
-/* Shutdowns (shutdown.c). Both end every process of the server. A fast one becomes immediate if it does not end
- * in time. An archiver that is in the middle of a file may finish it (archiver.h). */
+/* Shutdowns (shutdown.c). Both end every process of the server. A fast one becomes immediate if it makes no
+ * progress within a share of its budget. An archiver that is in the middle of a file may finish it (archiver.h). */
 void server_stop_fast(struct job *job, uint64_t budget_ms);
 void server_stop_immediately(struct job *job);
 
-/* A fast shutdown whose budget starts anew while its checkpoint makes progress and a controller waits. */
+/* A fast shutdown before a repair, which archives no further file. */
 void server_stop_patiently(struct job *job, uint64_t budget_ms);
 
 /* Only by signals, without telling systemd. */
@@ -23,6 +23,9 @@ void server_write_fence(struct job *job);
 
 void verb_demote(struct job *job);
 void verb_fence(struct job *job);
+
+/* Looks for a moment. The result has "progress": the checkpointer has made some. */
+void verb_watch_checkpoint(struct job *job);
 
 /* Waits for a running `demote`. The result has "delivered": one of this epoch has sent all WAL to the standbys, and the
  * server has not started since. */

@@ -15,6 +15,7 @@
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
 #include "base/clock.h"
+#include "cluster/progress.h"
 #include "vip/message.h"
 #include "base/json_stream.h"
 
@@ -25,6 +26,8 @@ enum {
     LOOK_EVERY_MS = 100,
     AFTER_CHECKPOINT_MS = 1000,
     DEFAULT_DEMOTE_MS = 10000,
+    PROMOTION_MS = 10000, /* At most, of a switchover's deadline, for all but the shutdown. */
+    WATCH_MS = 2000,
     TITLE_SIZE = 256,
 };
 
@@ -121,13 +124,24 @@ static const char *read_title(pid_t pid, char ret_text[TITLE_SIZE])
     return word > 0 && title[word - 1] == ':' && title[word] == ' ' ? title + word + 1 : title;
 }
 
+/* The walsenders and the archiver, which have work left after the shutdown checkpoint. */
+static bool is_sender(pid_t pid, const void *data)
+{
+    char text[TITLE_SIZE];
+    const char *title = process_runs_in(pid, data) ? read_title(pid, text) : NULL;
+    return title != NULL && (strstr(title, "walsender") != NULL || strstr(title, "archiver") != NULL);
+}
+
 /* The shutdown checkpoint waits for logical walsenders and base backups. Ending them keeps the shutdown clean. */
-static void end_other_walsenders(struct job *job)
+static void end_other_walsenders(struct job *job, uint64_t waited_ms, uint64_t budget_ms)
 {
     static const char *const activities[] = {"START_REPLICATION", "idle", "BASE_BACKUP", "sending backup"};
     struct processes children;
     char text[TITLE_SIZE];
-    (void)processes_of_server(job->data, &children);
+    if (waited_ms < least(budget_ms / 8, 1000) || control_read_state(job->data) == CONTROL_SHUTTING_DOWN) {
+        return;
+    }
+    (void)processes_find(is_sender, job->data, &children);
     for (size_t i = 0; i < children.n; i++) {
         const char *title = read_title(children.pids[i], text);
         const char *rest = title == NULL ? NULL : strstr(title, "walsender ");
@@ -216,18 +230,10 @@ static void report_delivery(struct job *job)
     }
 }
 
-/* The walsenders and the archiver, which have work left after the shutdown checkpoint. */
 struct senders {
     bool are_listed;
     struct processes left;
 };
-
-static bool is_sender(pid_t pid, const void *data)
-{
-    char text[TITLE_SIZE];
-    const char *title = process_runs_in(pid, data) ? read_title(pid, text) : NULL;
-    return title != NULL && (strstr(title, "walsender") != NULL || strstr(title, "archiver") != NULL);
-}
 
 static bool has_delivered_wal(const struct job *job, struct senders *senders)
 {
@@ -241,12 +247,15 @@ static bool has_delivered_wal(const struct job *job, struct senders *senders)
     return senders->are_listed && senders->left.n == 0;
 }
 
-/* The limits are those of docs/reference/agent.md, "Shutdowns". */
-static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, bool is_patient)
+/* The limits are those of docs/reference/agent.md, "Shutdowns". A checkpoint that makes progress is ended only after
+ * @cut_ms, unless that is 0, for a switchover to go on. One that no controller waits for is being rolled back, and crash
+ * recovery would take longer than the rest of the checkpoint. */
+static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, uint64_t cut_ms)
 {
     struct activity checkpointer = {0};
     struct senders senders = {0};
-    uint64_t begin = clock_now_ms(), next = FIRST_LOOK_MS, checkpointed = 0;
+    const uint64_t signalled_ms = clock_now_ms();
+    uint64_t begin = signalled_ms, next = FIRST_LOOK_MS, checkpointed = 0;
     bool has_held = false;
     for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
         uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
@@ -257,14 +266,21 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
             continue;
         }
         next = waited + LOOK_EVERY_MS;
-        if (is_patient && !job_is_abandoned() && job_remaining_ms(job) > budget_ms) {
-            activity_look(&checkpointer, job->data, "checkpointer", clock_now_ms());
-            if (checkpointer.moved_ms > begin) {
-                begin = checkpointer.moved_ms;
-                next = LOOK_EVERY_MS;
-                continue;
-            }
+        const bool is_patient = cut_ms == 0 || job_is_abandoned();
+        const uint64_t now = clock_now_ms();
+        activity_look(&checkpointer, job->data, "checkpointer", now);
+        if (checkpointer.moved_ms == now) {
+            job_extend(job);
+            begin = is_patient ? now : begin;
+            next = is_patient ? LOOK_EVERY_MS : next;
         }
+        if (now - checkpointer.moved_ms <
+                (is_patient ? least(PROGRESS_STALL_MS, job->timeout_ms) / 2 : limit) &&
+            (is_patient || waited < cut_ms) && !has_checkpointed(job)) {
+            end_other_walsenders(job, now - signalled_ms, budget_ms);
+            continue;
+        }
+        waited = now - begin;
         if (has_checkpointed(job)) {
             /* Only the archiver and walsenders are left. An asynchronous standby gets all the time there is. */
             if (!is_asynchronous(job) || !find_obstacles(job).has_walsender) {
@@ -272,9 +288,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
                 limit = least(limit, checkpointed + AFTER_CHECKPOINT_MS);
             }
         } else if (control_read_state(job->data) != CONTROL_SHUTTING_DOWN) {
-            if (waited >= least(budget_ms / 8, 1000)) {
-                end_other_walsenders(job);
-            }
+            end_other_walsenders(job, now - signalled_ms, budget_ms);
             limit = least(budget_ms / 4, 10000);
         }
         if (waited >= limit && !has_held && archiver_hold(job->data) != 0) {
@@ -295,7 +309,7 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
 }
 
 /* @budget_ms 0: an immediate shutdown. */
-static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patient)
+static struct obstacles stop(struct job *job, uint64_t budget_ms, uint64_t cut_ms)
 {
     struct obstacles obstacles = {0};
     struct postmaster postmaster;
@@ -306,7 +320,7 @@ static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patien
     if (budget_ms > 0 && postmaster_read(job->data, &postmaster)) {
         (void)kill(postmaster.pid, SIGINT);
         job_step(job, "server.stopping");
-        obstacles = await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)), is_patient);
+        obstacles = await_shutdown(job, postmaster.pid, least(budget_ms, job_remaining_ms(job)), cut_ms);
     }
     if (*obstacles.titles != '\0') {
         job_say(job, "the fast shutdown was waiting for %s; shutting down immediately", obstacles.titles);
@@ -321,18 +335,18 @@ static struct obstacles stop(struct job *job, uint64_t budget_ms, bool is_patien
 
 void server_stop_fast(struct job *job, uint64_t budget_ms)
 {
-    (void)stop(job, budget_ms, false);
+    (void)stop(job, budget_ms, 0);
 }
 
 void server_stop_patiently(struct job *job, uint64_t budget_ms)
 {
     (void)archiver_hold(job->data); /* The rest is the new primary's to archive. */
-    (void)stop(job, budget_ms, true);
+    server_stop_fast(job, budget_ms);
 }
 
 void server_stop_immediately(struct job *job)
 {
-    (void)stop(job, 0, false);
+    (void)stop(job, 0, 0);
 }
 
 /* An older controller would take the marks for the word of a former primary that it has archived the files. */
@@ -347,8 +361,9 @@ void server_disown_wal(struct job *job)
     }
 }
 
-/* An immediate shutdown, once the standbys have all WAL. False: a fast shutdown has to follow, and may have begun. */
-static bool stop_without_checkpoint(struct job *job, uint64_t budget_ms)
+/* Begins a fast shutdown, unless the server needs its checkpoint. True: the standbys have all WAL, and the postmaster
+ * has then got @signal. */
+static bool send_last_wal(struct job *job, uint64_t budget_ms, int signal)
 {
     struct postmaster postmaster;
     struct last_wal last;
@@ -359,20 +374,22 @@ static bool stop_without_checkpoint(struct job *job, uint64_t budget_ms)
     last_wal_hold_shutdown(job, &last, postmaster.pid);
     job_step(job, "server.held");
     const uint64_t limit_ms = budget_ms / 4, held_until_ms = clock_now_ms() + limit_ms;
-    bool is_sent =
-        archiver_await(job->config, job->data, limit_ms) && last_wal_send(job, &last, held_until_ms);
+    bool is_sent = archiver_await(job->config, job->data, limit_ms) &&
+                   last_wal_send(job, &last, is_asynchronous(job), held_until_ms);
     if (is_sent) {
-        (void)kill(postmaster.pid, SIGQUIT);
+        (void)kill(postmaster.pid, signal);
     }
     last_wal_close(&last);
-    if (!is_sent) {
-        return false;
+    return is_sent;
+}
+
+/* For await_shutdown(). An older controller does not say what the shutdown is for, and waits no longer than its timeout. */
+static uint64_t find_cut_ms(const struct job *job, uint64_t budget_ms, bool may_lose_commits)
+{
+    if (!job_reports_progress(job)) {
+        return least(budget_ms, job_remaining_ms(job)) / 2;
     }
-    job_say(job,
-            "stopped without a checkpoint after sending all its WAL; its next start runs crash recovery");
-    report_delivery(job);
-    server_stop_immediately(job);
-    return true;
+    return !answers_early(job) || may_lose_commits ? 0 : budget_ms - least(budget_ms / 2, PROMOTION_MS);
 }
 
 /* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
@@ -385,14 +402,20 @@ void verb_demote(struct job *job)
     if (postmaster_read(job->data, &postmaster)) {
         (void)compose_receipt(job, receipt);
     }
-    if (json_is_true(json_object_get(job->arguments, "skips_checkpoint")) && !is_asynchronous(job)) {
-        const uint64_t begin = clock_now_ms();
-        if (stop_without_checkpoint(job, budget_ms)) {
-            return;
-        }
-        budget_ms -= least(clock_now_ms() - begin, budget_ms / 2);
+    const uint64_t begin = clock_now_ms();
+    if (json_is_true(json_object_get(job->arguments, "skips_checkpoint")) && !is_asynchronous(job) &&
+        send_last_wal(job, budget_ms, SIGQUIT)) {
+        job_say(job,
+                "stopped without a checkpoint after sending all its WAL; its next start runs crash recovery");
+        report_delivery(job);
+        server_stop_immediately(job);
+        return;
     }
-    struct obstacles obstacles = stop(job, budget_ms, false);
+    /* Once the standbys have all WAL, an asynchronous switchover need not outwait a slow checkpoint either. */
+    const bool may_lose_commits = is_asynchronous(job) && !(answers_early(job) && job_reports_progress(job) &&
+                                                            send_last_wal(job, budget_ms, SIGINT));
+    budget_ms -= least(clock_now_ms() - begin, budget_ms / 2);
+    struct obstacles obstacles = stop(job, budget_ms, find_cut_ms(job, budget_ms, may_lose_commits));
     bool is_escalated = *obstacles.titles != '\0';
     const char *cause = TEXT("%s%.100s", is_escalated ? " because of " : "", obstacles.titles);
     if (has_checkpointed(job) && !obstacles.has_walsender) {
@@ -400,13 +423,23 @@ void verb_demote(struct job *job)
             job_say(job, "stopped after its shutdown checkpoint, without waiting for %s", obstacles.titles);
         }
         report_delivery(job);
-    } else if (is_asynchronous(job)) {
+    } else if (may_lose_commits) {
         job_try_later(
             job, PROBLEM(.code = "unclean_shutdown", .message = TEXT("did not shut down cleanly%s", cause),
                          .detail = "Replication is asynchronous, so the standbys may lack commits."));
     } else {
         job_say(job, "did not shut down cleanly%s, and may need a rewind", cause);
     }
+}
+
+void verb_watch_checkpoint(struct job *job)
+{
+    struct activity checkpointer = {0};
+    for (uint64_t end_ms = clock_now_ms() + WATCH_MS; checkpointer.moved_ms == 0 && clock_now_ms() < end_ms;
+         uv_sleep(LOOK_EVERY_MS)) {
+        activity_look(&checkpointer, job->config->data_dir, "checkpointer", clock_now_ms());
+    }
+    job->result = json_pack("{s:b}", "progress", checkpointer.moved_ms != 0);
 }
 
 void verb_confirm_demote(struct job *job)

@@ -1,4 +1,3 @@
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,7 +60,7 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
                                                      job->data, "--options", quoted, "--log",
                                                      TEXT("%s/server.log", job->config->state_dir),
                                                      "--silent", waits ? "--wait" : "--no-wait", "--timeout",
-                                                     TEXT("%" PRIu64, job_remaining_ms(job) / 1000 + 1)),
+                                                     "31536000" /* The job has its own. */),
                               .starts_server = true,
                               .should_stop = waits ? has_waited_enough : NULL};
     if (program_run(job, &program) == 127) {

@@ -264,6 +264,9 @@ static void on_run(struct hook_run *run)
         return;
     }
     job->is_running = false;
+    if (job->hook.is_agent && job->event != HOOK_CHECK && job->event != HOOK_FENCE) {
+        job->action->deadline += run->took_ms; /* The call had its own limit, which progress extends. */
+    }
     for (size_t end = strlen(run->output); end > 0 && run->output[end - 1] == '\n'; end--) {
         run->output[end - 1] = '\0'; /* Its last line is what people see. */
     }
