@@ -12,7 +12,7 @@ x-node: &node
   secrets: [cluster, app]
   restart: unless-stopped
   # A stop of the primary is a switchover, whose checkpoint can take longer than the default of 10 s.
-  stop_grace_period: 120s
+  stop_grace_period: 3600s
   healthcheck:
     test: [CMD, pgregent-agent, --check-health]
     interval: 5s

@@ -190,7 +190,7 @@ int server_stop(const struct setup *setup, struct error *err)
 {
     int rv = *setup->host.service == '\0' ? ERR_OK : SYSTEMCTL(err, "stop", setup->host.service);
     if (rv == ERR_OK && server_is_running(setup)) {
-        rv = PG_CTL(setup, err, "stop", "--mode=fast", "--timeout=3600", "-D", setup->host.data_dir);
+        rv = PG_CTL(setup, err, "stop", "--mode=fast", "--timeout=31536000", "-D", setup->host.data_dir);
     }
     return rv;
 }

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/utsname.h>
 
 #include "cluster/declared_files.h"
 #include "setup/host/network.h"
@@ -238,6 +239,22 @@ static void tune_feedback(struct setup *setup, struct session *session)
     }
 }
 
+/* After a crash, a rewind or a clone, PostgreSQL would open and sync each of its files. syncfs() also writes what other
+ * programs have pending on that file system, but the kernel limits that amount. Before Linux 5.8 it reports no errors. */
+static void tune_crash_sync(struct setup *setup, struct session *session)
+{
+    struct utsname system;
+    char *minor = NULL;
+    const long major = uname(&system) == 0 ? strtol(system.release, &minor, 10) : 0;
+    const json_t *clusters = json_object_get(setup->bundle.settings, "recovery_init_sync_method");
+    const bool is_wanted = setup->host.is_founder || json_equal(clusters, keep_json(json_string("syncfs")));
+    if (is_wanted && (major > 5 || (major == 5 && *minor == '.' && strtol(minor + 1, NULL, 10) >= 8)) &&
+        session_holds(session, "EXISTS (SELECT FROM pg_settings WHERE name = 'recovery_init_sync_method'"
+                               " AND source = 'default')")) {
+        set(setup, "recovery_init_sync_method", "syncfs");
+    }
+}
+
 void tune_running_server(struct setup *setup, struct session *session)
 {
     set(setup, "pgregent.stamp", "none");
@@ -245,6 +262,7 @@ void tune_running_server(struct setup *setup, struct session *session)
     tune_wal_retention(setup, session);
     tune_keepalives(setup, session);
     tune_feedback(setup, session);
+    tune_crash_sync(setup, session);
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);

@@ -91,6 +91,13 @@ static const char *crash_settings(const char *unit_text)
                  "SuccessExitStatus=SIGKILL\n";
 }
 
+/* systemd's default is 90 s, for the switchover and again for the shutdown checkpoint. A longer limit stays. */
+static const char *stop_timeout(const char *unit)
+{
+    const char *limit = unit_property(unit, "TimeoutStopUSec"); /* "1min 30s", "2h" or "infinity" */
+    return strpbrk(limit, "hdwy") == NULL || strcmp(limit, "1h") == 0 ? "TimeoutStopSec=1h\n" : "";
+}
+
 /* A drop-in can only append commands, so ours repeats those of the unit after its own. */
 static const char *server_drop_in(const struct setup *setup)
 {
@@ -102,6 +109,8 @@ static const char *server_drop_in(const struct setup *setup)
                        "# At a shutdown, these stay up until the clients have moved away.\n"
                        "After=pgregentd.service pgregent-agent.service pgbouncer.service%s\n\n"
                        "[Service]\n%s"
+                       "# A recovery or a checkpoint can take long.\n"
+                       "TimeoutStartSec=infinity\n%s"
                        "# PostgreSQL recovers by itself when the kernel kills a backend for lack of memory.\n"
                        "OOMPolicy=continue\n"
                        "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
@@ -109,7 +118,8 @@ static const char *server_drop_in(const struct setup *setup)
                        "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT
                        " --before-stop\n%s",
                        setup->bundle.vip == NULL ? "" : " pgregent-vip.service", crash_settings(unit_text),
-                       owner, (unsigned)setup->postgres.gid, unit_stop_commands(unit_text));
+                       stop_timeout(setup->host.service), owner, (unsigned)setup->postgres.gid,
+                       unit_stop_commands(unit_text));
 }
 
 /* Only exit code 1 keeps PgBouncer from starting, so it still starts once pgregent is removed. Waiting for the route
