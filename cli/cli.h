@@ -94,6 +94,9 @@ struct cli {
     void *curl;          /* client.c */
     bool learns_endpoints; /* They are from a file, which lacks the controllers that joined later. */
     unsigned endpoint;   /* The one that answered last. */
+    /* Optional. Called every few seconds while an answer is awaited. True: the wait for it begins anew. */
+    bool (*is_worked_on)(void *data);
+    void *worked_on_data;
     const atomic_bool *is_cancelled; /* Another thread can end the calls with it; NULL: none does. */
 };
 

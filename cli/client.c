@@ -17,8 +17,9 @@
 enum {
     CONNECT_TIMEOUT_MS = 2000, /* Then the next controller is asked. */
     LOOK_TIMEOUT_MS = 10000,
-    CHANGE_TIMEOUT_MS = 100000, /* The leader may need a minute, for a checkpoint before a switchover. */
-    SILENCE_MAX_MS = 15000,     /* Of a stream, which has a heartbeat every 5 s. */
+    CHANGE_TIMEOUT_MS = 100000, /* The leader may need a minute. */
+    ASK_EVERY_MS = 3000,
+    SILENCE_MAX_MS = 15000, /* Of a stream, which has a heartbeat every 5 s. */
     FILE_LABEL_MAX = 191,
     ANSWER_MAX = 16 << 20,
 };
@@ -29,7 +30,7 @@ struct buffer {
     stream_cb pass_on; /* NULL: the body is collected. That of a refusal always is. */
     void *data;
     bool has_streamed;
-    uint64_t heard_ms;
+    uint64_t heard_ms, asked_ms;
     char *bytes;
     size_t length;
 };
@@ -65,10 +66,16 @@ static bool is_cancelled(const struct cli *cli)
 /* libcurl calls this at least once a second. Anything but 0 ends the transfer. */
 static int on_progress(void *data, curl_off_t to_get, curl_off_t got, curl_off_t to_send, curl_off_t sent)
 {
-    const struct buffer *buffer = data;
+    struct buffer *buffer = data;
+    const struct cli *cli = buffer->cli;
     (void)to_get, (void)got, (void)to_send, (void)sent;
-    return is_cancelled(buffer->cli) ||
-           (buffer->pass_on != NULL && clock_now_ms() - buffer->heard_ms > SILENCE_MAX_MS);
+    if (cli->is_worked_on != NULL && clock_now_ms() - buffer->asked_ms >= ASK_EVERY_MS) {
+        buffer->heard_ms = cli->is_worked_on(cli->worked_on_data) ? clock_now_ms() : buffer->heard_ms;
+        buffer->asked_ms = clock_now_ms();
+    }
+    const uint64_t silent_ms = clock_now_ms() - buffer->heard_ms;
+    return is_cancelled(cli) || (buffer->pass_on != NULL && silent_ms > SILENCE_MAX_MS) ||
+           (cli->is_worked_on != NULL && silent_ms > CHANGE_TIMEOUT_MS);
 }
 
 static CURL *open_curl(struct cli *cli)
@@ -210,6 +217,7 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
 {
     CURL *curl = open_curl(cli);
     struct buffer buffer = {.cli = cli, .pass_on = pass_on, .data = data, .heard_ms = clock_now_ms()};
+    buffer.asked_ms = buffer.heard_ms;
     char url[2048], reason[CURL_ERROR_SIZE] = "";
     const char *endpoint = cli->endpoints[cli->endpoint];
     long status = 0;
@@ -217,10 +225,10 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
     (void)snprintf(url, sizeof url, "https://%s%s", endpoint, target);
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS,
-                           pass_on != NULL        ? 0L
-                           : cli->timeout_ms != 0 ? (long)cli->timeout_ms
-                           : body == NULL         ? (long)LOOK_TIMEOUT_MS
-                                                  : (long)CHANGE_TIMEOUT_MS);
+                           pass_on != NULL || cli->is_worked_on != NULL ? 0L
+                           : cli->timeout_ms != 0                       ? (long)cli->timeout_ms
+                           : body == NULL                               ? (long)LOOK_TIMEOUT_MS
+                                                                        : (long)CHANGE_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, reason);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEDATA, &buffer);
     (void)curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &buffer);

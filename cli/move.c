@@ -6,6 +6,7 @@
 
 #include "cli/drift.h"
 #include "cli/operation.h"
+#include "cluster/reasons.h"
 
 enum {
     POLL_MS = 50,
@@ -69,9 +70,10 @@ static void report_steps(struct watch *watch)
     }
 }
 
-/* What the leader says it is waiting for. */
-static void report_reason(struct watch *watch)
+/* What the leader says it is waiting for. Returns whether that is the checkpoint before a switchover. */
+static bool report_reason(void *data)
 {
+    struct watch *watch = data;
     struct reply reply;
     following_progress(&watch->following, NULL);
     client_call(watch->following.cli, PHRASE("/v1/clusters/%s/explain", watch->following.cli->arguments[0]),
@@ -84,7 +86,24 @@ static void report_reason(struct watch *watch)
         say_parts(stdout, problem_beside(reply.json, "reason"));
         (void)fflush(stdout);
     }
+    const char *code = text_of(json_object_get(reply.json, "problem"), "reason_code");
+    const bool is_checkpoint = strcmp(code, REASON_CHECKPOINT_RUNNING) == 0;
     reply_release(&reply);
+    return is_checkpoint;
+}
+
+/* The answer comes only after that checkpoint. A second connection follows it meanwhile. */
+static int ask_for_move(struct cli *cli, const char *target, json_t **ret_answer)
+{
+    struct cli second = *cli;
+    second.curl = NULL;
+    cli->is_worked_on = cli->options[OPTION_DRY_RUN] == NULL ? report_reason : NULL;
+    cli->worked_on_data = &(struct watch){.following.cli = &second};
+    const int exit_code = ask(cli, ret_answer, "", "%s", target);
+    cli->is_worked_on = NULL;
+    cli->worked_on_data = NULL;
+    client_close(&second);
+    return exit_code;
 }
 
 static int look(struct following *following, json_t *recovery)
@@ -101,7 +120,7 @@ static int look(struct following *following, json_t *recovery)
         return EXIT_DONE;
     }
     if (has_stalled) {
-        report_reason(watch);
+        (void)report_reason(watch);
     }
     return GOES_ON;
 }
@@ -223,7 +242,7 @@ static int conclude(const struct watch *watch)
 static int move(struct cli *cli, const char *target)
 {
     json_t *answer;
-    int exit_code = ask(cli, &answer, "", "%s", target);
+    int exit_code = ask_for_move(cli, target, &answer);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }

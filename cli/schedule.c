@@ -19,8 +19,8 @@ int cancel_planned_work(struct cli *cli, const char *command)
         return exit_code;
     }
     if (!print_answer(cli, answer)) {
-        say("%s\n", strcmp(command, "restart") == 0 ? text_of(answer, "message")
-                                                    : "the scheduled switchover is cancelled");
+        say("%s\n",
+            strcmp(command, "restart") == 0 ? text_of(answer, "message") : "the switchover is cancelled");
     }
     json_decref(answer);
     return EXIT_DONE;

@@ -37,6 +37,7 @@
 /* --- Why the core waits. */
 
 /* The subject is the primary. */
+#define REASON_CHECKPOINT_RUNNING "checkpoint_running"
 #define REASON_FAILOVER_BLOCKED   "failover_blocked"
 #define REASON_SWITCHOVER_BLOCKED "switchover_blocked"
 /* No subject. */

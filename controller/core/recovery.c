@@ -2,6 +2,8 @@
 
 #include <stdio.h>
 
+#include "controller/core/status.h"
+
 /* Failover and switchover, row by row, in the order of the protocol's table (docs/internals/protocol.md):
  *
  *     BEGUN ─► REVOKED ─► CHOSEN ─► PROMOTING ─► PROMOTED ─► COMMITTED ─► CLOSED
@@ -16,6 +18,7 @@
 enum {
     /* For so long another controller has to reach more nodes: a node that comes back is seen by one of them first. */
     TRANSFER_AFTER_MS = 2000,
+    NOTICED_MS = 1500, /* The probes have seen a server that was started. */
 };
 
 /* A switchover is a planned move in its first epoch. What
@@ -24,6 +27,15 @@ bool recovery_is_planned(const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
     return recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1;
+}
+
+/* Is the old primary on its way up? LIFT ends by itself unless the start, or the shutdown before it, makes progress. */
+static bool is_coming_back(const struct core *core, uint32_t old)
+{
+    const struct task *lift = &core->tasks[COMMAND_LIFT][old];
+    return !core_host_is_silent(core, old) &&
+           ((core->replaying & NODE_BIT(old)) != 0 || (lift->state == TASK_RUNNING && lift->failures == 0) ||
+            (lift->state == TASK_DONE && core->now_ms - lift->ended_ms < NOTICED_MS));
 }
 
 /* A planned move that failed leads back to the old primary, for as long as that was promised. */
@@ -36,9 +48,14 @@ bool recovery_is_going_back(const struct core *core)
     }
     /* Unless it is gone, and nobody can start it. */
     uint32_t old = recovery->old_primary;
-    return recovery->rolled_back &&
-           !(view_is_dead(core, old) && core->tasks[COMMAND_LIFT][old].failures > 0) &&
-           core->now_ms - core->epoch_since_ms < limit_ms;
+    const bool is_in_time = recovery->rolled_back &&
+                            !(view_is_dead(core, old) && core->tasks[COMMAND_LIFT][old].failures > 0) &&
+                            core->now_ms - core->epoch_since_ms < limit_ms;
+    /* No deadline replaces a primary that was only to be restarted, or whose standbys may lack commits. */
+    const bool is_awaited =
+        (recovery->restarts && !MUTANT("r6-slow-restart-fails-over")) || core->record.settings.acks == 0;
+    return is_in_time ||
+           (recovery->rolled_back && is_awaited && !recovery->accept_loss && is_coming_back(core, old));
 }
 
 bool recovery_can_leave_primary(const struct core *core)

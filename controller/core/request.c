@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/progress.h"
 #include "controller/core/hold.h"
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
@@ -8,7 +9,7 @@
 /* What operators ask for. A request is refused at once, with the reason and what to do, or worked on until
  * its entry is committed; one at a time. Nothing is changed by a request that is refused. */
 
-enum { REQUEST_DEADLINE_MS = 60000 /* A checkpoint of a busy server. */ };
+enum { QUICK_CHECKPOINT_MS = 2000 }; /* Not worth a word. */
 enum { RESTORE_FORMAT = 4 };
 
 static bool refuse_for(struct commands *out, const struct request *request, struct problem why)
@@ -454,9 +455,55 @@ static void begin_work(struct core *core)
     core->waiting.committed_epoch = core->record.committed_epoch;
 }
 
+/* The request that is being worked on has changed nothing yet, and may take minutes. */
+static bool awaits_checkpoint(const struct core *core)
+{
+    if (core->waiting.id == 0 || !is_planned(&core->waiting)) {
+        return false;
+    }
+    const struct task *task = &core->tasks[COMMAND_CHECKPOINT][core->record.primary];
+    return task->state == TASK_RUNNING && task->key == core->waiting.id;
+}
+
+static bool cancels_switchover(const struct request *request)
+{
+    return request->kind == REQUEST_SCHEDULE && request->schedule.at_ms == 0;
+}
+
+/* Does @request call off the one that awaits its checkpoint? */
+static bool goes_first(const struct core *core, const struct request *request)
+{
+    return request->kind == REQUEST_FAILOVER || request->kind == REQUEST_PAUSE ||
+           (core->waiting.kind == REQUEST_SWITCHOVER
+                ? cancels_switchover(request)
+                : request->kind == REQUEST_RESTART_STEP && request->restart.is_cancelled);
+}
+
+static void call_off(struct core *core, const struct request *request, struct commands *out)
+{
+    const bool is_all = cancels_switchover(request) && core->waiting.schedule.at_ms == 0;
+    if (!is_all && !is_acceptable(core, out, request)) {
+        return;
+    }
+    (void)refuse(out, &core->waiting, .code = "called_off",
+                 .message = PHRASE("%s has called it off%s, and nothing was changed", request->operator_name,
+                                   request->kind == REQUEST_FAILOVER ? " with a failover"
+                                   : request->kind == REQUEST_PAUSE  ? " with a pause"
+                                                                     : ""));
+    if (is_all) {
+        core->waiting.id = 0;
+        task_reply(out, request->id, ERR_OK, PROBLEM(.message = "the switchover is cancelled"));
+    } else {
+        core->waiting = *request;
+        begin_work(core);
+    }
+}
+
 void request_take(struct core *core, const struct request *request, struct commands *out)
 {
-    if (core->waiting.id != 0) {
+    if (awaits_checkpoint(core) && goes_first(core, request)) {
+        call_off(core, request, out);
+    } else if (core->waiting.id != 0) {
         (void)refuse(out, request, .code = REASON_REQUEST_RUNNING,
                      .message = PHRASE("another request (%s by %s) is still running",
                                        request_names[core->waiting.kind], core->waiting.operator_name),
@@ -573,7 +620,7 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
     const struct task *checkpoint =
         task_run(core, out, COMMAND_CHECKPOINT, core->record.primary, core->waiting.id, &command);
     if (command != NULL) {
-        command->deadline_ms = REQUEST_DEADLINE_MS;
+        command->deadline_ms = PROGRESS_STALL_MS;
         command->may_skip = may_skip_checkpoint(core);
     }
     if (checkpoint->state == TASK_FAILED) {
@@ -581,6 +628,15 @@ static bool switchover_is_prepared(struct core *core, struct commands *out)
             core, out, checkpoint,
             PROBLEM(.code = "checkpoint_failed",
                     .message = "CHECKPOINT on the primary failed, so the switchover did not start"));
+    }
+    if (awaits_checkpoint(core) && core->now_ms - checkpoint->started_ms >= QUICK_CHECKPOINT_MS) {
+        const char *name = view_name(core, core->record.primary);
+        const char *what = core->waiting.kind == REQUEST_SWITCHOVER ? "switchover" : "restart";
+        return wait_because(
+            core, .code = REASON_CHECKPOINT_RUNNING, .subject = name,
+            .message = PHRASE("%s is writing a checkpoint before the %s", name, what),
+            .detail = "Clients are not held yet.",
+            .hint = PHRASE("To call it off, run \"pgregent %s %s --cancel\".", what, core->cluster));
     }
     return check->state == TASK_DONE && checkpoint->state == TASK_DONE;
 }

@@ -41,6 +41,10 @@ static bool roll_back_when_late(struct core *core, struct commands *out)
     if (!recovery_is_planned(core) || core->now_ms - core->epoch_since_ms < time_to_promote_ms(core)) {
         return false;
     }
+    /* A restart has no way back but through its shutdown, which ends by itself unless it makes progress. */
+    if (core->record.recovery.restarts && is_pause_over(core)) {
+        return false;
+    }
     char why[TEXT_SIZE];
     (void)snprintf(why, sizeof why, "the switchover deadline passed: %.200s", core_obstacle(core).message);
     return recovery_again(core, out, true, why);

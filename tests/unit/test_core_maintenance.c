@@ -168,15 +168,56 @@ static void test_r6_the_primary_restarts_while_clients_are_held(void **state)
     assert_null(strstr(w->told, "roll"));
 }
 
-static void test_r6_a_restarting_primary_is_replaced_only_after_its_deadline(void **state)
+static void end_task(struct world *w, enum command_kind kind, int code)
+{
+    feed(w, &(struct event){.kind = EVENT_DONE, .id = w->core.tasks[kind][PG1].id, .code = code});
+}
+
+static void test_r6_a_restarting_primary_is_replaced_only_when_its_start_stalls(void **state)
 {
     (void)state;
     struct world *w = new_world();
     w->stuck = COMMAND_LIFT;
-    restart_primary(w, 59000);
+    restart_primary(w, 90000);
     assert_int_equal(w->core.record.recovery.step, STEP_BEGUN);
+    feed(w, &(struct event){.kind = EVENT_REPLAYING, .nodes = NODE_BIT(PG1)});
+    end_task(w, COMMAND_LIFT, ERR_TIMEOUT); /* As with an older agent. */
+    pass(w, 10000);
+    assert_int_equal(w->core.record.recovery.step, STEP_BEGUN);
+    feed(w, &(struct event){.kind = EVENT_REPLAYING});
     pass(w, 3000);
     assert_int_equal(w->core.record.primary, PG2);
+}
+
+static void test_a_restart_waits_for_its_shutdown(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_HALT;
+    restart_primary(w, 90000);
+    assert_false(w->core.record.recovery.rolled_back);
+    end_task(w, COMMAND_HALT, ERR_TIMEOUT);
+    pass(w, 3000);
+    assert_true(w->core.record.recovery.rolled_back);
+}
+
+static void test_a_pause_or_cancellation_ends_the_wait_for_a_checkpoint(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->stuck = COMMAND_CHECKPOINT;
+    ask(w, REQUEST_SWITCHOVER, "", false);
+    pass(w, 3000);
+    assert_string_equal(core_reason(&w->core).code, "checkpoint_running");
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    expect_refusal(w, "is still running");
+    submit(w, (struct request){.kind = REQUEST_SCHEDULE});
+    assert_int_equal(w->reply_code, ERR_OK);
+    assert_int_equal(w->core.waiting.id, 0);
+    restart_primary(w, 3000);
+    ask(w, REQUEST_PAUSE, "", false);
+    assert_true(w->core.record.paused);
+    assert_int_equal(w->ran[COMMAND_HALT], 0);
 }
 
 static void test_a_restart_that_fails_before_the_stop_is_a_rollback(void **state)
@@ -218,7 +259,9 @@ int main(void)
         cmocka_unit_test(test_a_slow_start_is_no_reason_for_a_rewind),
         cmocka_unit_test(test_a_rolling_restart_bars_outdated_steps_and_switchovers_but_no_failover),
         cmocka_unit_test(test_r6_the_primary_restarts_while_clients_are_held),
-        cmocka_unit_test(test_r6_a_restarting_primary_is_replaced_only_after_its_deadline),
+        cmocka_unit_test(test_r6_a_restarting_primary_is_replaced_only_when_its_start_stalls),
+        cmocka_unit_test(test_a_restart_waits_for_its_shutdown),
+        cmocka_unit_test(test_a_pause_or_cancellation_ends_the_wait_for_a_checkpoint),
         cmocka_unit_test(test_a_restart_that_fails_before_the_stop_is_a_rollback),
         cmocka_unit_test(test_a_restart_needs_the_primary_but_no_candidate),
     };

@@ -63,7 +63,7 @@ void action_expect(struct action *action, int next)
     await(action, next);
 }
 
-static void close_look(struct action *action)
+void action_close(struct action *action)
 {
     if (action->look != NULL) {
         pg_session_close(action->look);
@@ -89,7 +89,7 @@ static void end(struct action *action)
          * than was meant, which the name of its host leads to no longer. */
         server_release(server);
     }
-    close_look(action);
+    action_close(action);
     action->executor->policy->stop(action);
     action->pending++;
     uv_close((uv_handle_t *)&action->timer, on_timer_close);
@@ -203,6 +203,11 @@ uint64_t action_remaining_ms(const struct action *action)
 {
     uint64_t now = uv_now(action->executor->options.loop);
     return now < action->deadline ? action->deadline - now : 0;
+}
+
+void action_extend(struct action *action)
+{
+    action->deadline = uv_now(action->executor->options.loop) + action->command.deadline_ms;
 }
 
 void action_fail(struct action *action, int code, const char *format, ...)
@@ -381,7 +386,7 @@ void action_open_target(struct action *action, const struct pg_target *target, u
 {
     uint64_t remaining_ms = action_remaining_ms(action);
     timeout_ms = timeout_ms < remaining_ms ? timeout_ms : remaining_ms;
-    close_look(action);
+    action_close(action);
     int code = timeout_ms == 0 ? ERR_TIMEOUT
                                : pg_session_open(action->executor->options.loop, target, timeout_ms, on_look,
                                                  action, &action->look);
@@ -428,7 +433,7 @@ static void run_connect(struct action *action, int step)
 
 void action_reach(struct action *action, uint32_t node, int next)
 {
-    close_look(action);
+    action_close(action);
     action->source = node;
     if (action_source(action) != NULL) {
         action_go(action, next);

@@ -100,6 +100,7 @@ void action_ask(struct action *action, struct pg_session *session, int next, con
 void action_ask_ahead(struct action *action, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* A session to @node that claims nothing: what a new connection sees, or what may take long. */
 void action_open(struct action *action, const struct node_spec *node, int next);
+void action_close(struct action *action);
 /* To read from a node, over action_source(): the claimed session or the node's reader, or else a new session. */
 void action_reach(struct action *action, uint32_t node, int next);
 struct pg_session *action_source(const struct action *action);
@@ -126,6 +127,8 @@ void action_rescue(struct action *action, int step);
 void action_expect(struct action *action, int next);
 void action_arrived(struct action *action, const struct error *err);
 uint64_t action_remaining_ms(const struct action *action);
+/* The command has its whole time again. */
+void action_extend(struct action *action);
 
 /* The cell as text; "" where there is none. */
 const char *action_text(const struct action *action, int row, int column);

@@ -223,9 +223,23 @@ static void conclude_attendance(struct action *action, int code)
     executor_leave(action);
 }
 
+/* Or it would go on to further checkpoints, and hold the archiver. */
+static void end_unwanted_checkpoint(const struct executor *executor, const struct core *core)
+{
+    for (struct action *action = executor->actions; action != NULL; action = action->next) {
+        if (action->command.kind == COMMAND_CHECKPOINT && action->notes->checkpoint.errand.is_busy &&
+            strcmp(action->record.settings.cluster, core->cluster) == 0 &&
+            (core->waiting.id == 0 ||
+             core->tasks[COMMAND_CHECKPOINT][action->command.node].id != action->command.id)) {
+            action_cancel(action, ERR_CANCELED, "its request has ended");
+        }
+    }
+}
+
 void executor_attend(struct executor *executor, const struct core *core)
 {
     const struct record *record = &core->record;
+    end_unwanted_checkpoint(executor, core);
     if (!core->leads || !record->adopted || record_is_unsettled(record)) {
         return; /* A server that is being stopped is not to be held. */
     }

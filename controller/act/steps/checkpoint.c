@@ -7,7 +7,7 @@
 #include "controller/act/steps/hooks.h"
 #include "controller/act/steps/notes.h"
 
-enum { SHORT_CHECKPOINT_MS = 300, AGENT_CALL_MS = 3000 };
+enum { SHORT_CHECKPOINT_MS = 300, SLOW_CHECKPOINT_MS = 1000, AGENT_CALL_MS = 3000 };
 
 /* The first change of a page after a checkpoint puts the page into the WAL, so the WAL since then is an estimate of the
  * dirty buffers. There is no row if the checkpoint is small, or the old primary depends on a clean shutdown: the new one
@@ -53,22 +53,22 @@ static void run_consider_skipping(struct action *action, int step)
 }
 
 /* Clients wait for the shutdown checkpoint, which writes what they dirtied during the previous one. So checkpoints are
- * repeated for as long as they get much shorter. */
+ * repeated for as long as they get much shorter, or at least somewhat if clients would notice. */
 static bool is_worth_another(struct action *action)
 {
     uint64_t took_ms = uv_now(action->executor->options.loop) - action->since;
     uint64_t before_ms = action->notes->checkpoint_ms;
     action->notes->checkpoint_ms = took_ms;
-    return took_ms > SHORT_CHECKPOINT_MS && (before_ms == 0 || took_ms < before_ms * 3 / 4) &&
-           action_remaining_ms(action) > 4 * took_ms;
+    const bool is_slow = took_ms > SLOW_CHECKPOINT_MS;
+    return took_ms > SHORT_CHECKPOINT_MS &&
+           (before_ms == 0 || took_ms < before_ms * (is_slow ? 90 : 75) / 100);
 }
 
 /* Then clients have dirtied more buffers meanwhile. Only once, because the next hold has nothing to wait for. */
 static bool has_waited_for_archiver(struct action *action)
 {
-    bool has_waited = action->notes->is_archiver_held && action->count++ == 0 &&
-                      uv_now(action->executor->options.loop) - action->since > SHORT_CHECKPOINT_MS;
-    return has_waited && action_remaining_ms(action) > 4 * action->notes->checkpoint_ms;
+    return action->notes->is_archiver_held && action->count++ == 0 &&
+           uv_now(action->executor->options.loop) - action->since > SHORT_CHECKPOINT_MS;
 }
 
 void run_checkpoint(struct action *action, int step)
@@ -86,7 +86,7 @@ void run_checkpoint(struct action *action, int step)
         return;
     case CHECKPOINT:
         action->since = uv_now(action->executor->options.loop);
-        action_ask(action, action->look, WRITTEN, "CHECKPOINT");
+        action_call(action, run_write_checkpoint, WRITTEN);
         return;
     case WRITTEN:
         if (is_worth_another(action)) {

@@ -1,3 +1,42 @@
+#include "controller/act/steps/checkpointer.h"
+
+#include <string.h>
+
+#include "cluster/progress.h"
+#include "controller/act/steps/notes.h"
+
+void run_write_checkpoint(struct action *action, int step)
+{
+    enum { START, WAIT, WATCHED, WATCH_EVERY_MS = 5000, CALL_MS = 5000 };
+    struct checkpoint *it = &action->notes->checkpoint;
+    const struct agent_question *agent = &action->notes->agent;
+    const uint64_t now_ms = uv_now(action->executor->options.loop);
+    if (step == START) {
+        *it = (struct checkpoint){.errand.session = action->look,
+                                  .moved_ms = now_ms,
+                                  .watched_ms = now_ms,
+                                  .is_unwatched = !action_has_agent(action)};
+        errand_send(&it->errand, "CHECKPOINT");
+    } else if (step == WATCHED) {
+        it->moved_ms = agent->says_yes ? now_ms : it->moved_ms;
+        it->watched_ms = agent->is_done && !agent->says_yes ? it->watched_ms : now_ms;
+        it->is_unwatched = agent->call.error == ERR_OK && agent->call.code == AGENT_REFUSED;
+    }
+    const unsigned patience_ms = it->is_unwatched ? PROGRESS_UNWATCHED_MS : PROGRESS_STALL_MS;
+    action_extend(action);
+    if (it->errand.error[0] != '\0') {
+        action_fail(action, ERR_REJECTED, "%s", it->errand.error);
+    } else if (!it->errand.is_busy) {
+        action_return(action);
+    } else if (now_ms - it->moved_ms > patience_ms) {
+        action_fail(action, ERR_TIMEOUT, "its checkpoint has shown no progress for %u s", patience_ms / 1000);
+    } else if (!it->is_unwatched && now_ms - it->watched_ms >= WATCH_EVERY_MS) {
+        action_ask_agent(action, AGENT_WATCH_CHECKPOINT, "progress", CALL_MS, WATCHED);
+    } else {
+        action_wait(action, POLL_MS, WAIT, "");
+    }
+}
+
 /* The checkpointer reads its configuration before each checkpoint, and in the pauses of a spread one. Two things show that it
  * has, both in pg_stat_activity, and neither needs a checkpoint to finish:
  *
@@ -6,11 +45,6 @@
  *
  * Both are tried only after the checkpointer was seen in a wait. It is then not in the middle of applying older files.
  * The statement runs in server->errand, which outlasts the command, so a repeated command asks for no second checkpoint. */
-#include "controller/act/steps/checkpointer.h"
-
-#include <string.h>
-
-#include "controller/act/steps/notes.h"
 
 enum {
     /* An idle checkpointer has long read the list by then. A busy one would not read it sooner for a request. */
@@ -47,7 +81,8 @@ static void ask_for_proof(struct server *server, const struct list_proof *proof,
     if (server->errand.is_busy || server->errand_is_checkpoint || server->errand.error[0] != '\0') {
         return;
     }
-    server->errand_is_checkpoint = (proof->has_waited && !proof->may_commit) || now_ms - proof->busy_ms >= QUICK_MS;
+    server->errand_is_checkpoint =
+        (proof->has_waited && !proof->may_commit) || now_ms - proof->busy_ms >= QUICK_MS;
     if (server->errand_is_checkpoint || proof->has_waited) {
         errand_send(&server->errand, server->errand_is_checkpoint ? "CHECKPOINT" : commits_sql);
     }
@@ -91,7 +126,8 @@ void run_prove_list_read(struct action *action, int step)
             const char *error = PHRASE("%s", errand->error[0] != '\0' ? errand->error : until);
             errand_close(errand);
             action_fail(action, ERR_REJECTED, "%s", error);
-        } else if (action_true(action, 0, IS_PROVEN) || (action->server->errand_is_checkpoint && !errand->is_busy)) {
+        } else if (action_true(action, 0, IS_PROVEN) ||
+                   (action->server->errand_is_checkpoint && !errand->is_busy)) {
             errand_close(errand);
             action_return(action);
         } else if (now_ms - proof->begun_ms > 2 * QUICK_MS && is_in_the_way(action)) {

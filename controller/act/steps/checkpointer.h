@@ -1,4 +1,4 @@
-/* Commits wait for standbys only once the checkpointer has read a synchronous_standby_names that is not empty (R2). */
+/* Waits for a server's checkpointer. */
 #ifndef STEPS_CHECKPOINTER_H
 #define STEPS_CHECKPOINTER_H
 
@@ -12,7 +12,18 @@ struct list_proof {
     bool may_commit;
 };
 
-/* Proves that it has. The node is claimed, and all its processes have been signalled to read the list. */
+/* Likewise. */
+struct checkpoint {
+    struct errand errand; /* In action->look. */
+    uint64_t moved_ms, watched_ms;
+    bool is_unwatched; /* The node has no agent, or an older one. */
+};
+
+/* Proves that it has read a synchronous_standby_names that is not empty: only then do commits wait (R2). The node is
+ * claimed, and all its processes have been signalled to read the list. */
 void run_prove_list_read(struct action *action, int step);
+
+/* CHECKPOINT in action->look, for as long as it makes progress. The command's deadline counts from its end. */
+void run_write_checkpoint(struct action *action, int step);
 
 #endif

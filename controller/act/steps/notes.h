@@ -45,6 +45,7 @@ struct notes {
     uint64_t checkpoint_ms; /* How long the last checkpoint before a switchover took. */
     bool is_archiver_held;
     struct list_proof list_proof;
+    struct checkpoint checkpoint;
     struct agent_question agent;
     uint64_t marker;
     bool has_pointed;         /* A FOLLOW has given its standby the upstream; for PROVE, any of them. */

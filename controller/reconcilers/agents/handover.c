@@ -6,17 +6,19 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/log.h"
 #include "base/memory.h"
 #include "cluster/full_disk.h"
+#include "cluster/reasons.h"
 #include "controller/core/status.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
     /* Every agent is asked meanwhile, so hosts that stop together are not made the primary one after the other. */
     OTHERS_MS = 1200,
-    /* A standby that has just returned, or another request, is in the way only for a moment. */
+    /* A standby that has just returned is in the way only for a moment. */
     RETRY_MS = 1000,
     REFUSALS_MAX = 8,
     LEAVING_MS = 10000, /* For a standby to leave, or an old primary to be made one. */
@@ -51,7 +53,9 @@ static void on_reply(void *ctx, int code, struct problem answer)
         struct stop *stop = &watch->contacts[move->node].stop;
         watch->move = NULL;
         stop->due_ms = now_of(watch) + RETRY_MS;
-        stop->n_refusals += code != ERR_OK;
+        /* Another request ends by itself, and may be an operator's switchover with its long checkpoint. */
+        stop->n_refusals +=
+            code != ERR_OK && (answer.code == NULL || strcmp(answer.code, REASON_REQUEST_RUNNING) != 0);
         (void)problem_join(code == ERR_OK ? PROBLEM(.message = "") : answer, stop->refusal,
                            sizeof stop->refusal);
     }

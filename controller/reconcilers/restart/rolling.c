@@ -7,6 +7,7 @@
 
 #include "base/json_stream.h"
 #include "base/log.h"
+#include "cluster/progress.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/restart/configure.h"
@@ -16,14 +17,11 @@
 #include "controller/reconcilers/runner/conflicts.h"
 
 enum {
-    PATIENCE_MS = 60000,           /* For the cluster to become fit, and for readers to finish. */
-    LONG_PATIENCE_MS = 30 * 60000, /* For a checkpoint, for recovery after a start, and for catching up. */
+    PATIENCE_MS = 60000, /* For the cluster to become fit, and for readers to finish. */
     SQL_TIMEOUT_MS = 15000,
     RETRY_MS = 500,
     START_RETRY_MS = 3000, /* Time for systemd to bring back an agent. */
     START_ATTEMPTS = 3,
-    /* The primary's shutdown and start may each take so long. Then it is started again, or replaced. */
-    PRIMARY_DEADLINE_MS = 60000,
 };
 
 /* One tick. */
@@ -244,7 +242,8 @@ static void prepare(const struct turn *turn)
         job_begin(turn->job);
         executor_recheck(turn->host->executor, turn->core, NULL, on_rechecked, turn->job);
     } else {
-        run(turn, run_prepare_standby, LONG_PATIENCE_MS, false, "it catches up and writes a restartpoint");
+        run(turn, run_prepare_standby, steps_deadline_ms(turn->core), false,
+            "it catches up and writes a restartpoint");
     }
 }
 
@@ -374,7 +373,8 @@ static void tick_stopping_standby(const struct turn *turn)
     } else if (turn->restart->is_cancelled || find_interruption(&turn->core->record) != NULL) {
         enter(turn, RESTART_STARTING);
     } else {
-        run(turn, run_restart_standby, LONG_PATIENCE_MS, true, "the server is stopping and starting");
+        run(turn, run_restart_standby, steps_deadline_ms(turn->core), true,
+            "the server is stopping and starting");
     }
 }
 
@@ -383,12 +383,13 @@ static void tick_starting(const struct turn *turn)
     struct node_status status;
     core_node_status(turn->core, turn->node, &status);
     if (!turn->has_result) {
-        run(turn, run_start_node, LONG_PATIENCE_MS, false, "it starts");
+        run(turn, run_start_node, steps_deadline_ms(turn->core), false, "it starts");
     } else if (turn->job->code == ERR_OK) {
         enter(turn, RESTART_RETURNING);
     } else if (fitness_is_starting_up(turn->core, turn->node)) {
         runner_retry_after(turn->runner, START_RETRY_MS);
-        wait_for(turn, LONG_PATIENCE_MS, "it replays WAL before it accepts connections");
+        wait_for(turn, steps_patience_ms(turn->host, turn->core),
+                 "it replays WAL before it accepts connections");
     } else if (++turn->runner->failures < START_ATTEMPTS) {
         runner_retry_after(turn->runner, START_RETRY_MS);
     } else if (status.verdict == VERDICT_UP) { /* What could not start it could not stop it either. */
@@ -421,7 +422,7 @@ static void tick_stopping_primary(const struct turn *turn)
         struct request *request =
             job_new_request(turn->job, REQUEST_RESTART_PRIMARY, turn->restart->operator_name);
         request->committed_epoch = record->committed_epoch;
-        request->duration_ms = PRIMARY_DEADLINE_MS;
+        request->duration_ms = PROGRESS_STALL_MS;
         runner_say(turn->runner, "it writes a checkpoint");
         job_request(turn->job, request);
     }
@@ -459,11 +460,9 @@ static void judge_postmaster(const struct turn *turn)
 static void await_fitness(const struct turn *turn)
 {
     const struct core *core = turn->core;
-    struct node_status status;
     struct kept_problem why;
-    core_node_status(core, turn->node, &status);
     if (!fitness_of_node(core, turn->node, &why)) {
-        wait_for(turn, status.verdict == VERDICT_UP ? LONG_PATIENCE_MS : PATIENCE_MS, DESCRIBE(&why));
+        wait_for(turn, PROGRESS_STALL_MS, DESCRIBE(&why));
     } else if (turn->runner->stage == CATCHING_UP) {
         turn->runner->stage = CAUGHT_UP;
         turn->runner->since_ms = core->now_ms;
@@ -568,10 +567,30 @@ static void reset(void *self, bool is_continued)
     }
 }
 
+/* Of a standby that is starting, or replays its backlog before it streams again. */
+static void note_progress(struct rolling *rolling, const struct core *core, uint32_t node)
+{
+    struct node_status status;
+    core_node_status(core, node, &status);
+    const struct observation *seen = status.latest == NULL ? NULL : &status.latest->observation;
+    const uint64_t position = seen == NULL || !seen->in_recovery ? 0 : seen->position.lsn + seen->receive_lsn;
+    if (status.verdict == VERDICT_UP ? !status.streaming && position != rolling->position
+                                     : (core->replaying & NODE_BIT(node)) != 0) {
+        rolling->runner.since_ms = core->now_ms;
+    }
+    rolling->position = position;
+}
+
 /* A new primary may need the standby that is leaving. */
 static void watch(void *self, const struct core *core)
 {
     const struct restart *restart = &core->record.restart;
+    if (restart->phase == RESTART_STARTING || restart->phase == RESTART_RETURNING) {
+        const uint32_t node = record_find(&core->record, restart->steps[restart->n_done].node);
+        if (node != NO_NODE) {
+            note_progress(self, core, node);
+        }
+    }
     bool is_preparing = (restart->phase == RESTART_WAITING || restart->phase == RESTART_LEAVING) &&
                         restart->failure[0] == '\0';
     if (is_preparing && (restart->is_cancelled || find_interruption(&core->record) != NULL)) {

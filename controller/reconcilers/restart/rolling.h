@@ -20,6 +20,7 @@ struct rolling {
     struct restart_notes notes;
     uint64_t returned_ms;    /* uv_now() by which the node's start was over. */
     int64_t guarded_version; /* Of the declared settings with which it stopped; 0: none, or unknown. */
+    uint64_t position;       /* Changes whenever the present node has received or replayed WAL. */
     char error[TEXT_SIZE];   /* Of stopping or starting the present node. */
 };
 

@@ -4,14 +4,14 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "controller/act/steps/notes.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/steps.h"
 #include "controller/reconcilers/runner/conflicts.h"
 #include "controller/core/status.h"
 
 enum {
-    PATIENCE_MS = 30000,           /* For a failover to end, and for the standbys to connect. */
-    LONG_PATIENCE_MS = 30 * 60000, /* For a checkpoint, and for recovery after a start. */
+    PATIENCE_MS = 30000, /* For a failover to end, and for the standbys to connect. */
     /* Once the primary commits, for the other standbys. They try again after wal_retrieve_retry_interval. */
     STRAGGLERS_MS = 10000,
     RETRY_MS = 500,
@@ -178,7 +178,7 @@ static bool handle_next(struct round *round, nodeset nodes, routine step)
     log_info("shutdown.step", "cluster=%s node=%s msg=\"%s\"", core->cluster, node_name(core, shutdown->node),
              round->runner->waits_for);
     shutdown->was_silent = core_host_is_silent(core, shutdown->node);
-    job_run(&round->runner->job, step, shutdown->node, LONG_PATIENCE_MS, is_stop);
+    job_run(&round->runner->job, step, shutdown->node, steps_deadline_ms(core), is_stop);
     return true;
 }
 
@@ -192,7 +192,7 @@ static bool note_result(struct round *round)
                has_failed = round->runner->job.code != ERR_OK;
     if (node == NO_NODE || (is_stop && round->runner->job.code == ERR_CANCELED) ||
         (has_failed && !is_stop && fitness_is_starting_up(core, node) &&
-         core->now_ms - round->runner->since_ms < LONG_PATIENCE_MS)) {
+         core->now_ms - round->runner->since_ms < steps_patience_ms(round->runner->job.host, core))) {
         runner_retry_after(round->runner, has_failed ? RETRY_MS : 0);
         return !has_failed;
     }
@@ -351,13 +351,18 @@ static void watch(void *self, const struct core *core)
 {
     struct shutdown *shutdown = self;
     struct shutdown_state state;
-    if (shutdown->runner.job.action == NULL || shutdown->node == NO_NODE || shutdown->was_silent ||
-        !core_host_is_silent(core, shutdown->node)) {
+    if (shutdown->runner.job.action == NULL || shutdown->node == NO_NODE) {
         return;
     }
     shutdown_state_load(shutdown->runner.job.host, core, &state);
-    if (state.phase == SHUTDOWN_STOPPING) {
+    if (state.phase == SHUTDOWN_STOPPING && !shutdown->was_silent &&
+        core_host_is_silent(core, shutdown->node)) {
         job_cancel(&shutdown->runner.job, "its host does not answer");
+    } else if (state.phase == SHUTDOWN_STARTING &&
+               shutdown->runner.job.action->notes->checkpoint.errand.is_busy) {
+        job_cancel(&shutdown->runner.job, "the stop was called off");
+    } else if ((core->replaying & NODE_BIT(shutdown->node)) != 0) {
+        shutdown->runner.since_ms = core->now_ms;
     }
 }
 

@@ -8,6 +8,7 @@
 #include "base/failpoint.h"
 #include "base/memory.h"
 #include "cluster/own_sessions.h"
+#include "cluster/progress.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/claim.h"
@@ -19,7 +20,7 @@
 enum {
     SURVEY_TIMEOUT_MS = 10000,
     LOOK_AGAIN_MS = 100,
-    SHUTDOWN_DEADLINE_MS = 120000,
+    SHUTDOWN_DEADLINE_MS = 120000, /* For hook scripts. An agent goes by progress. */
     /* Poolers close their idle connections when they learn that a standby has left. Other clients stay. */
     ROUTING_GRACE_MS = 2000,
 };
@@ -30,6 +31,16 @@ const struct problem cannot_stop_servers = {
     .code = "hook_missing",
     .message = "pgregent cannot stop and start the servers",
     .hint = "Set up pgregent-agent, or a hook for the events demote and start."};
+
+uint64_t steps_deadline_ms(const struct core *core)
+{
+    return PROGRESS_STALL_MS + core->hook_time_ms[HOOK_DEMOTE] + core->hook_time_ms[HOOK_START];
+}
+
+uint64_t steps_patience_ms(const struct reconciler_host *host, const struct core *core)
+{
+    return config_has_agents(host->config, core->cluster) ? PROGRESS_STALL_MS : PROGRESS_UNWATCHED_MS;
+}
 
 /* --- All nodes */
 
@@ -219,17 +230,22 @@ void run_prepare_standby(struct action *action, int step)
     case LOOK:
         action_ask(action, action->look, SEEN,
                    "SELECT pg_last_wal_replay_lsn() >= '%s'"
-                   " OR extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000 > %" PRIu64,
+                   " OR extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000 > %" PRIu64 ","
+                   " pg_last_wal_replay_lsn()",
                    lsn_format(action->notes->marker, lsn, sizeof lsn), primary->started_us);
         return;
     case SEEN:
         if (action_true(action, 0, 0)) {
             action_go(action, RESTARTPOINT);
-        } else {
-            action_wait(action, LOOK_AGAIN_MS, LOOK, "it has not replayed the primary's lower limits");
+            return;
         }
+        if (action_lsn(action, 0, 1) != action->result.position.lsn) {
+            action->result.position.lsn = action_lsn(action, 0, 1);
+            action_extend(action);
+        }
+        action_wait(action, LOOK_AGAIN_MS, LOOK, "it has not replayed the primary's lower limits");
         return;
-    case RESTARTPOINT: action_ask(action, action->look, DONE, "CHECKPOINT"); return;
+    case RESTARTPOINT: action_call(action, run_write_checkpoint, DONE); return;
     default: action_return(action); return;
     }
 }
@@ -347,7 +363,7 @@ void run_restart_standby(struct action *action, int step)
 /* A server that cannot be asked is stopped all the same. The checkpoint keeps the shutdown short. */
 void run_stop_node(struct action *action, int step)
 {
-    enum { START, CHECKPOINT, UNCLAIMED, STOP, STOPPED, IS_UP, IS_DOWN };
+    enum { START, OPEN, CHECKPOINT, UNCLAIMED, STOP, STOPPED, IS_UP, IS_DOWN };
     enum { LOGIN_MS = 10000 };
     switch (step) {
     case START:
@@ -356,11 +372,15 @@ void run_stop_node(struct action *action, int step)
             return;
         }
         action_rescue(action, UNCLAIMED);
-        action_call(action, run_claim, CHECKPOINT);
+        action_call(action, run_claim, OPEN);
+        return;
+    case OPEN:
+        action_rescue(action, STOP);
+        action_open(action, action->spec, CHECKPOINT);
         return;
     case CHECKPOINT:
         action_rescue(action, STOP);
-        action_ask(action, action->server->session, STOP, "CHECKPOINT");
+        action_call(action, run_write_checkpoint, STOP);
         return;
     case UNCLAIMED:
         if (action->error.code == ERR_DEPOSED || action->error.code == ERR_REFUSED) {
@@ -371,6 +391,8 @@ void run_stop_node(struct action *action, int step)
         return;
     case STOP:
         server_release(action->server); /* A clean stop waits for sessions. */
+        action_close(action);
+        action_extend(action);
         /* Hooks take their time limit from here. No client is held, so a switchover's would be too short. */
         action->record.recovery.deadline_ms = SHUTDOWN_DEADLINE_MS;
         action_hooks(action, HOOK_DEMOTE, NULL, STOPPED);

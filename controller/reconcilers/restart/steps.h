@@ -3,6 +3,7 @@
 #define RESTART_STEPS_H
 
 #include "controller/act/action/action.h"
+#include "controller/reconcilers/reconciler.h"
 
 /* The refusal if no hook serves `demote` and `start`. */
 extern const struct problem cannot_stop_servers;
@@ -26,5 +27,10 @@ void run_verify_restart(struct action *action, int step);
 /* These are about any node, also for `pgregent stop` and `pgregent start`. */
 void run_stop_node(struct action *action, int step); /* Claims. */
 void run_start_node(struct action *action, int step);
+
+/* For a step that stops or starts a server, or prepares that. Progress extends it. */
+uint64_t steps_deadline_ms(const struct core *core);
+/* How long a start may go on without being seen to make progress. */
+uint64_t steps_patience_ms(const struct reconciler_host *host, const struct core *core);
 
 #endif

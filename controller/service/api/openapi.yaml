@@ -410,7 +410,7 @@ paths:
   /v1/clusters/{cluster}/switchover/cancel:
     post:
       operationId: cancelSwitchover
-      summary: Cancel a scheduled switchover.
+      summary: Cancel a switchover that is scheduled, or waits for its checkpoint.
       x-certificate-role: operator
       parameters: [*cluster]
       responses: *reply

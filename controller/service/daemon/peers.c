@@ -20,7 +20,9 @@
 enum {
     LOOK_DEADLINE_MS = 5000,    /* GET: then a follower answers from what it knows. */
     CHANGE_DEADLINE_MS = 90000, /* The core may work a minute on a request. */
-    FAREWELL_MS = 2000,         /* For a leader that leads no more: it may have been asked for just that. */
+    SWITCHOVER_DEADLINE_MS =
+        86400000,       /* Its checkpoint has no limit. This only frees a call that was lost. */
+    FAREWELL_MS = 2000, /* For a leader that leads no more: it may have been asked for just that. */
     TELL_CLOCK_EVERY_MS = 1000,
     HEARSAY_MS = 3 * TELL_CLOCK_EVERY_MS,
 };
@@ -213,7 +215,10 @@ bool peers_forward(struct peers *peers, const struct api_call *call,
     (void)uv_timer_init(peers->options.loop, &waiting->deadline);
     waiting->deadline.data = waiting;
     (void)uv_timer_start(&waiting->deadline, on_deadline,
-                         strcmp(call->method, "GET") == 0 ? LOOK_DEADLINE_MS : CHANGE_DEADLINE_MS, 0);
+                         strcmp(call->method, "GET") == 0       ? LOOK_DEADLINE_MS
+                         : ends_with(call->path, "/switchover") ? SWITCHOVER_DEADLINE_MS
+                                                                : CHANGE_DEADLINE_MS,
+                         0);
     return true;
 }
 
