@@ -1,10 +1,12 @@
 /* Follows a version of the settings from node to node. The leader does the work, so interrupting this stops nothing. */
 #include <string.h>
 
+#include "base/clock.h"
 #include "cli/config.h"
 #include "cli/operation.h"
+#include "cluster/reasons.h"
 
-enum { STALL_MAX_MS = 900000 }; /* Longer than a server may take to restart. */
+enum { STALL_MAX_MS = 900000 }; /* Outside a rolling restart, which ends by itself. */
 
 struct watch {
     struct following following;
@@ -50,10 +52,17 @@ static void report_progress(struct watch *watch, const json_t *cluster)
     if (is_news(restarting, watch->restarting, sizeof watch->restarting)) {
         following_progress(&watch->following, PHRASE("restarting %s", restarting));
     }
+    if (*restarting != '\0') {
+        watch->following.progress_ms = clock_now_ms();
+    }
     if (is_news(text_of(entry, "state"), watch->state, sizeof watch->state) && is_in(entry, "rolling_back")) {
         following_progress(&watch->following, "rolling back");
     }
-    following_wait(&watch->following, is_under_way(entry) ? text_of(entry, "waits_for") : "");
+    const json_t *restart =
+        find_by(json_object_get(cluster, "problems"), "reason_code", REASON_RESTART_RUNNING);
+    following_wait(&watch->following, *restarting != '\0'   ? text_of(restart, "detail")
+                                      : is_under_way(entry) ? text_of(entry, "waits_for")
+                                                            : "");
 }
 
 static int conclude(const struct watch *watch, const json_t *entry)

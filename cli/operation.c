@@ -38,6 +38,20 @@ bool following_has_stalled(const struct following *following, uint64_t patience_
     return clock_now_ms() - following->progress_ms > patience_ms;
 }
 
+bool cluster_makes_progress(const json_t *cluster, uint64_t *positions)
+{
+    const uint64_t before = *positions;
+    *positions = 1;
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
+        if (!is_set(node, "streaming") && !is_set(node, "delayed") &&
+            strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0) {
+            *positions = text_hash(*positions, text_of(node, "replay_lsn"));
+        }
+    }
+    return *positions != before ||
+           find_by(json_object_get(cluster, "problems"), "reason_code", REASON_STANDBY_STARTING) != NULL;
+}
+
 int follow_operation(struct following *following)
 {
     const char *target =

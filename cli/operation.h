@@ -33,4 +33,8 @@ void following_progress(struct following *following, const char *line);
 void following_wait(struct following *following, const char *reason);
 bool following_has_stalled(const struct following *following, uint64_t patience_ms);
 
+/* Is a server of @cluster, an answer of the API, starting or replaying its backlog? @positions is 0 at first, and kept
+ * between the calls. */
+bool cluster_makes_progress(const json_t *cluster, uint64_t *positions);
+
 #endif

@@ -27,6 +27,7 @@ enum progress {
 struct wait {
     struct following following;
     enum progress (*judge)(const struct wait *wait, const json_t *answer);
+    uint64_t positions;  /* For cluster_makes_progress(). */
     uint64_t sound_ms;   /* When there last was no error. */
     const char *subject; /* A node or a hook; NULL: the whole cluster. */
     const char *event;   /* Of a hook; NULL: any. */
@@ -231,6 +232,9 @@ static int look(struct following *following, json_t *answer)
     }
     if (progress == PROGRESS_RUNNING) {
         following_progress(following, NULL);
+    }
+    if (cluster_makes_progress(answer, &wait->positions)) {
+        following->progress_ms = clock_now_ms();
     }
     if (following_has_stalled(following, STALL_MAX_MS) || clock_now_ms() - wait->sound_ms > ERROR_MAX_MS) {
         return complain_of(

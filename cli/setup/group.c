@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "cli/operation.h"
 #include "cli/setup/internal.h"
 #include "setup/files/spec_edit.h"
 #include "setup/pooler/pooler.h"
@@ -119,11 +120,12 @@ static int run_node_step(struct setup *setup, struct error *err)
         return api_read(setup->data, "/v1/controllers", &answer, err);
     }
     int rv = api_change_spec(setup->data, &change, &answer, err);
-    for (uint64_t start_ms = clock_now_ms(); rv == ERR_OK;) {
+    for (uint64_t start_ms = clock_now_ms(), positions = 0; rv == ERR_OK;) {
         rv = api_read(setup->data, cluster_target(setup, ""), &answer, err);
         if (rv == ERR_OK && has_arrived(setup, answer)) {
             break;
         }
+        start_ms = rv == ERR_OK && cluster_makes_progress(answer, &positions) ? clock_now_ms() : start_ms;
         if (rv == ERR_OK && !pause_within(start_ms, PATIENCE_MS)) {
             rv = error_report(
                 err, ERR_TIMEOUT,
