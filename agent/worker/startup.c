@@ -9,6 +9,7 @@
 #include "agent/worker/proof.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
+#include "agent/worker/wal_archive.h"
 #include "base/container.h"
 #include "cluster/reasons.h"
 
@@ -29,6 +30,7 @@ static bool has_waited_enough(struct job *job, void *data)
 {
     struct postmaster postmaster;
     (void)data;
+    wal_archive_require_supply(job);
     return is_ready(job) || (job_is_abandoned() && postmaster_read(job->data, &postmaster));
 }
 
@@ -177,6 +179,7 @@ enum start_outcome server_start_once(struct job *job, struct kept_problem *ret_r
         if (!is_running && unit_has_ended(job)) {
             return server_diagnose(job, ret_reason);
         }
+        wal_archive_require_supply(job);
         job_wait_attended(job, is_running ? 20 : UNIT_LOOK_EVERY_MS, "PostgreSQL did not accept connections");
     }
     job_step(job, "server.started");

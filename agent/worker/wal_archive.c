@@ -202,6 +202,14 @@ enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const 
                                                                  : FETCH_MISSING;
 }
 
+static _Noreturn void fail_to_read(struct job *job, const char *error)
+{
+    job_try_later(job,
+                  PROBLEM(.code = REASON_ARCHIVE_UNREADABLE,
+                          .message = PHRASE("cannot read the WAL archive: %s", error),
+                          .hint = "Check the archive. To do without it, run \"pgregent node reclone\"."));
+}
+
 bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path)
 {
     char error[PHRASE_SIZE];
@@ -209,10 +217,7 @@ bool wal_archive_fetch(struct job *job, const char *segment_name, const char *pa
     const enum fetch_outcome outcome =
         source != NULL ? wal_archive_get(job, source, segment_name, path, error) : FETCH_MISSING;
     if (outcome == FETCH_FAILED) {
-        job_try_later(job,
-                      PROBLEM(.code = REASON_ARCHIVE_UNREADABLE,
-                              .message = PHRASE("cannot read the WAL archive: %s", error),
-                              .hint = "Check the archive. To do without it, run \"pgregent node reclone\"."));
+        fail_to_read(job, error);
     }
     return outcome == FETCH_DONE;
 }
@@ -268,7 +273,7 @@ void wal_archive_open(struct job *job, const char *directory, uint32_t primary_t
     }
 }
 
-static json_t *read_report(const struct job *job)
+json_t *wal_archive_read_report(const struct job *job)
 {
     json_t *report = json_load_file(TEXT("%s/" READER_REPORT, job->config->state_dir), 0, NULL);
     if (!wal_archive_is_open(job->data, (uint32_t)json_count_at(report, "timeline"))) {
@@ -280,10 +285,21 @@ static json_t *read_report(const struct job *job)
 
 bool wal_archive_lacks(const struct job *job)
 {
-    json_t *report = read_report(job);
+    json_t *report = wal_archive_read_report(job);
     const bool lacks = *json_text_at(report, "lacks") != '\0';
     json_decref(report);
     return lacks;
+}
+
+void wal_archive_require_supply(struct job *job)
+{
+    json_t *report = job->phase != NULL ? wal_archive_read_report(job) : NULL;
+    if (*json_text_at(report, "lacks") != '\0') {
+        fail_to_read(job, PHRASE("it lacks %s", json_text_at(report, "lacks")));
+    } else if (*json_text_at(report, "error") != '\0') {
+        fail_to_read(job, json_text_at(report, "error"));
+    }
+    json_decref(report);
 }
 
 void verb_read_archive(struct job *job)
@@ -293,7 +309,7 @@ void verb_read_archive(struct job *job)
     if (*job->place != '\0' &&
         prepare_reader(job, job->place, (uint32_t)json_count_at(job->arguments, "timeline"), command) !=
             NULL) {
-        job->result = read_report(job);
+        job->result = wal_archive_read_report(job);
         (void)json_object_set_new(job->result, "command", json_string(command));
     }
 }

@@ -26,19 +26,25 @@ void wal_archive_open(struct job *job, const char *directory, uint32_t primary_t
 /* Has the reader of the running server found that the archive lacks its next segment? Then only a clone helps. */
 bool wal_archive_lacks(const struct job *job);
 
+/* While a server starts: fails the job of a repair if the reader cannot go on, so that `status` says why. */
+void wal_archive_require_supply(struct job *job);
+
 /* Prepares the reader for the argument "timeline", and changes nothing in the server. The result has "command" if there is
  * an archive, for restore_command. While that is in use, it may also have "lacks", the name of a segment, or "error". */
 void verb_read_archive(struct job *job);
 
 /* --- For the reader. A source is {"stanza": …} for pgregent's backups, or {"command": …}. */
 
-/* In state_dir. wal_archive.c writes the first. The reader writes the second: "timeline"; "kept_from", the number of the
- * primary's oldest segment; and "lacks" or "error" after a failure. */
+/* In state_dir. wal_archive.c writes the first. The reader writes the second: "timeline"; "kept_from" and "failed", the
+ * numbers of the primary's oldest segment and of one that could not be fetched; and "lacks" or "error" if that lasts. */
 #define READER_ORDER  "archive-reader.json"
 #define READER_REPORT "archive-report.json"
 
 /* Does postgresql.auto.conf in @directory name the reader for @timeline? */
 bool wal_archive_is_open(const char *directory, uint32_t timeline);
+
+/* Empty unless it is of the reader that is in use. */
+json_t *wal_archive_read_report(const struct job *job);
 
 enum fetch_outcome { FETCH_DONE, FETCH_MISSING, FETCH_FAILED };
 

@@ -77,29 +77,34 @@ static bool is_at_hand(const struct reader *reader)
 
 /* --- The process that may block */
 
-static void report(const struct reader *reader, uint64_t kept_from, const char *key, const char *text)
+/* A failure counts when it is repeated, since PostgreSQL may find the segment in pg_wal. Between two attempts it may read
+ * the segment before, for the start of a record. */
+static void report(const struct reader *reader, const json_t *last, uint64_t kept_from, const char *key,
+                   const char *text)
 {
     const char *path = TEXT("%s/" READER_REPORT, reader->state_dir);
-    json_t *json = json_pack("{s:I, s:I, s:o*}", "timeline", (json_int_t)reader->timeline, "kept_from",
-                             (json_int_t)kept_from, key, json_printable(text));
-    char *line = json_dumps(json, JSON_COMPACT);
-    (void)file_replace_through(path, TEXT("%s.%d", path, getpid()), line, false);
-    if (*text != '\0') { /* For PostgreSQL's log. It would ask again five times a second. */
+    const uint64_t segment = reader->at.lsn / reader->wal.segment_bytes,
+                   failed = json_count_at(last, "failed");
+    if (segment < failed) {
+        return;
+    }
+    json_t *json = json_pack("{s:I, s:I, s:I, s:o*}", "timeline", (json_int_t)reader->timeline, "kept_from",
+                             (json_int_t)kept_from, "failed", (json_int_t)(*text != '\0' ? segment : 0), key,
+                             segment == failed ? json_printable(text) : NULL);
+    (void)file_replace_through(path, TEXT("%s.%d", path, getpid()), json_dumps(json, JSON_COMPACT), false);
+    if (segment == failed &&
+        *text != '\0') { /* For PostgreSQL's log. It would ask again five times a second. */
         (void)dprintf(STDERR_FILENO, "pgregent-agent: WAL archive: %s: %s\n", key, text);
         (void)poll(NULL, 0, PAUSE_AFTER_FAILURE_MS);
     }
-    free(line);
-    json_decref(json);
 }
 
 /* The primary only ever removes more, so it is asked again when the last answer is used up. 0: see @ret_error. */
-static uint64_t find_kept_from(const struct reader *reader, struct job *job, char ret_error[PHRASE_SIZE])
+static uint64_t find_kept_from(const struct reader *reader, struct job *job, const json_t *last,
+                               char ret_error[PHRASE_SIZE])
 {
     const uint64_t bytes = reader->wal.segment_bytes;
-    json_t *last = json_load_file(TEXT("%s/" READER_REPORT, reader->state_dir), 0, NULL);
-    uint64_t kept_from =
-        json_count_at(last, "timeline") == reader->timeline ? json_count_at(last, "kept_from") : 0;
-    json_decref(last);
+    uint64_t kept_from = json_count_at(last, "kept_from");
     if (kept_from <= reader->at.lsn / bytes) {
         char *oldest = wal_archive_ask_oldest(job, ret_error);
         kept_from = oldest != NULL ? parse_name(oldest, bytes).lsn / bytes : 0;
@@ -113,10 +118,11 @@ static void fetch(const struct reader *reader, struct job *job)
     const json_t *source = json_object_get(reader->order, "source");
     const uint64_t bytes = reader->wal.segment_bytes;
     char error[PHRASE_SIZE] = "", name[SEGMENT_NAME_SIZE];
-    const uint64_t kept_from = find_kept_from(reader, job, error);
+    const json_t *last = wal_archive_read_report(job);
+    const uint64_t kept_from = find_kept_from(reader, job, last, error);
     (void)tree_remove(SPOOL);
     if (reader->at.lsn / bytes >= kept_from) {
-        report(reader, kept_from, "error", error);
+        report(reader, last, kept_from, "error", error);
         return;
     }
     (void)mkdir(SPOOL, 0700);
@@ -133,7 +139,7 @@ static void fetch(const struct reader *reader, struct job *job)
         wal_archive_get(job, source, reader->name, TEXT("%s/" SPOOL "/%s", job->data, reader->name), error);
     while (outcome == FETCH_DONE && wait(NULL) > 0) {
     }
-    report(reader, kept_from, outcome == FETCH_MISSING ? "lacks" : "error",
+    report(reader, last, kept_from, outcome == FETCH_MISSING ? "lacks" : "error",
            outcome == FETCH_MISSING  ? reader->name
            : outcome == FETCH_FAILED ? error
                                      : "");

@@ -93,10 +93,17 @@ def write_wal(primary, count=BEYOND_RETENTION):
     return names
 
 
-def outrun(primary):
-    """Returns the first segment, once the primary has removed it."""
+def outrun(primary, *standbys):
+    """Returns the first segment, once all these servers have removed it."""
     first = write_wal(primary)[0]
-    wait_for(lambda: primary.sql("CHECKPOINT") or not (primary.data / "pg_wal" / first).exists(), "the WAL is removed")
+
+    def is_removed():
+        primary.sql("SET synchronous_commit = local; INSERT INTO filler VALUES (1)")  # Else no checkpoint follows.
+        for server in (primary, *standbys):
+            server.sql("CHECKPOINT")
+        return not any((server.data / "pg_wal" / first).exists() for server in (primary, *standbys))
+
+    wait_for(is_removed, "the WAL is removed", every=0.3)
     return first
 
 
@@ -160,7 +167,7 @@ def test_a_store_that_hangs_holds_up_no_switchover(site):
     primary, standby, absent = site.wait_whole()
     with keeping_its_files(absent):
         absent.stop()
-        outrun(primary)
+        outrun(primary, standby)
         with store(absent, "fails"):
             absent.start()
             site.wait_problem(absent, "cannot read the WAL archive")

@@ -34,7 +34,7 @@ def test_a_standby_that_missed_a_switchover_waits_for_the_repository_and_catches
         site.cli("switchover --to db2 --yes")
         write_wal(db2, 10)
         db3.run("mount -t tmpfs tmpfs /srv/backups")
-    site.wait_status(lambda status: "cannot read the WAL archive" in str(status["problems"]), "status names the archive")
+    site.wait_status(lambda status: "cannot read the WAL archive" in str(status["problems"]), "status says so")
     db3.run("umount /srv/backups")
     site.wait_healthy(can_fail_over=True)
     db3.run(f"test {db3.data}/base/1/1259 -ef /var/lib/postgresql/witness")
