@@ -164,6 +164,7 @@ struct silence {
     pid_t postmaster, pooler;
     bool has_listeners;
     struct listeners listeners;
+    struct processes spared;
     int error;
 };
 
@@ -192,6 +193,15 @@ static bool has_accepted(const struct listener *listener, const struct inet_diag
             memcmp(address->bytes, entry->id.idiag_src, sizeof address->bytes) == 0);
 }
 
+/* A copy may have taken hours, and holds no locks. WAL senders of standbys have their own timeout. */
+static bool serves_repair(pid_t pid, const void *postmaster)
+{
+    char title[1024];
+    (void)file_head(PHRASE("/proc/%d/cmdline", pid), title, sizeof title);
+    return (strstr(title, ": walsender ") != NULL || strstr(title, ": " INIT_REPLICATION_ROLE " ") != NULL) &&
+           process_is_child(pid, postmaster);
+}
+
 static void reset_if_silent(struct nlmsghdr *item, void *data)
 {
     struct silence *silence = data;
@@ -202,6 +212,13 @@ static void reset_if_silent(struct nlmsghdr *item, void *data)
         silence->has_listeners = true;
         (void)sockets_add_listeners(silence->postmaster, &silence->listeners);
         (void)sockets_add_listeners(silence->pooler, &silence->listeners);
+        (void)processes_find(serves_repair, &silence->postmaster, &silence->spared);
+    }
+    for (size_t i = 0; i < silence->spared.n; i++) {
+        if (has_socket(silence->spared.pids[i],
+                       ((const struct inet_diag_msg *)NLMSG_DATA(item))->idiag_inode)) {
+            return;
+        }
     }
     for (unsigned i = 0; i < silence->listeners.n; i++) {
         if (has_accepted(&silence->listeners.list[i], NLMSG_DATA(item))) {
