@@ -124,5 +124,17 @@ void show_progress(FILE *out, const json_t *node)
         say_in(out, COLOR_NONE, ", %lld %s left", left_s < 120 ? left_s : left_s / 60,
                left_s < 120 ? "s" : "min");
     }
+    static const char *const reasons[][2] = {
+        {"diverged", "it has diverged, and a rewind moves the least data"},
+        {"backup_is_faster", "from a backup, which spares the primary"},
+        {"clone_is_faster", "faster than replaying the WAL since the last backup"},
+        {"no_room", "from a backup, because a second copy does not fit"},
+        {"no_backup", "pgregent has no backups"},
+        {"backup_unusable", "no backup is usable; see the agent's log"}};
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        if (strcmp(text_of(progress, "reason"), reasons[i][0]) == 0) {
+            say_in(out, COLOR_NONE, " (%s)", reasons[i][1]);
+        }
+    }
     say_in(out, COLOR_NONE, "\n");
 }

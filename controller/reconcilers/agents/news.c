@@ -23,6 +23,8 @@ static json_t *read_progress(const json_t *progress)
     static const char *const operations[] = {"clone", "rewind", NULL};
     static const char *const phases[] = {"checkpoint", "copying",  "restoring", "rewinding",
                                          "installing", "starting", NULL};
+    static const char *const reasons[] = {
+        "diverged", "backup_is_faster", "clone_is_faster", "no_room", "no_backup", "backup_unusable", NULL};
     const char *operation = find_word(json_text_at(progress, "operation"), operations);
     const char *phase = find_word(json_text_at(progress, "phase"), phases);
     json_int_t bytes = (json_int_t)json_count_at(progress, "bytes");
@@ -31,10 +33,11 @@ static json_t *read_progress(const json_t *progress)
     if (operation == NULL || phase == NULL) {
         return NULL;
     }
-    return json_pack("{s:s, s:s, s:I, s:o?, s:I, s:o?}", "operation", operation, "phase", phase, "bytes",
-                     bytes, "total_bytes", total > 0 ? json_integer(total) : NULL, "bytes_per_second", rate,
-                     "remaining_seconds",
-                     total >= bytes && rate > 0 ? json_integer((total - bytes) / rate) : NULL);
+    return json_pack("{s:s, s:s, s:I, s:o?, s:I, s:o?, s:s*}", "operation", operation, "phase", phase,
+                     "bytes", bytes, "total_bytes", total > 0 ? json_integer(total) : NULL,
+                     "bytes_per_second", rate, "remaining_seconds",
+                     total >= bytes && rate > 0 ? json_integer((total - bytes) / rate) : NULL, "reason",
+                     find_word(json_text_at(progress, "reason"), reasons));
 }
 
 /* The index of the object's "state" among @words; 0 for any other. */

@@ -219,6 +219,7 @@ static void report_policy(const struct backups *backups, const struct core *core
                                              ? runner_waits_for(&backups->schedule, core)
                                              : ""),
                   "last", show_last(memo), "pending_nodes", report_nodes(backups, core, memo, report)));
+    (void)json_object_set(shown, "repository_id", json_object_get(memo, "repository"));
     report_member(report, "backups", shown);
     report_foreign_timeline(core, catalog, report);
     report_gauge(report, "pgregent_restorable_from_timestamp_seconds",

@@ -1201,6 +1201,10 @@ components:
         total_bytes: {type: integer, nullable: true}
         bytes_per_second: {type: integer}
         remaining_seconds: {type: integer, nullable: true}
+        reason:
+          type: string
+          description: Why the agent has chosen this kind of repair.
+          enum: [diverged, backup_is_faster, clone_is_faster, no_room, no_backup, backup_unusable]
 
     Rule:
       type: object
@@ -1437,6 +1441,7 @@ components:
       properties:
         location: &location {type: string, description: "A path, or a URL such as s3://BUCKET/PATH."}
         stanza: {type: string}
+        repository_id: {type: string, description: By which a host that joins asks another agent for the repository's settings.}
         archive_command: &archive_command {type: string, description: The one that archives to this repository.}
         retention: &retention {type: string, description: "Such as `14 days` or `2 full backups`."}
         encrypted: {type: boolean}
