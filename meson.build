@@ -51,6 +51,7 @@ prefix = get_option('prefix')
 paths = {
   'bindir': prefix / get_option('bindir'),
   'sbindir': prefix / get_option('sbindir'),
+  'privatedir': prefix / 'lib/pgregent',
   'hooksdir': prefix / 'lib/pgregent/hooks',
   'unitdir': prefix / 'lib/systemd/system',
   'sysusersdir': prefix / 'lib/sysusers.d',

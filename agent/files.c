@@ -125,10 +125,21 @@ bool file_system_sync(const char *path)
 
 /* --- Trees */
 
+const char *directory_next(DIR *stream)
+{
+    const struct dirent *entry = NULL;
+    while (stream != NULL && (entry = readdir(stream)) != NULL &&
+           (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0)) {
+    }
+    if (stream != NULL && entry == NULL) {
+        (void)closedir(stream);
+    }
+    return entry != NULL ? entry->d_name : NULL;
+}
+
 bool tree_remove(const char *path)
 {
     struct stat status;
-    struct names names;
     if (lstat(path, &status) != 0) {
         return errno == ENOENT;
     }
@@ -138,18 +149,25 @@ bool tree_remove(const char *path)
     if ((status.st_mode & S_IRWXU) != S_IRWXU) {
         (void)chmod(path, S_IRWXU);
     }
-    bool is_removed = directory_list(path, &names);
-    for (size_t i = 0; is_removed && i < names.n; i++) {
-        is_removed = tree_remove(TEXT("%s/%s", path, names.list[i]));
+    /* Some file systems skip entries while others are being removed. */
+    for (bool has_removed = true; has_removed;) {
+        DIR *stream = opendir(path);
+        int error = 0;
+        has_removed = false;
+        for (const char *name; (name = directory_next(stream)) != NULL; has_removed = true) {
+            error = error != 0 || tree_remove(TEXT("%s/%s", path, name)) ? error : errno;
+        }
+        if (error != 0) {
+            errno = error;
+            return false;
+        }
     }
-    names_release(&names);
-    return is_removed && rmdir(path) == 0;
+    return rmdir(path) == 0;
 }
 
 struct tree_size tree_measure(const char *path)
 {
     struct stat status;
-    struct names names;
     struct tree_size size = {0};
     if (lstat(path, &status) != 0) {
         return size;
@@ -157,12 +175,11 @@ struct tree_size tree_measure(const char *path)
     if (!S_ISDIR(status.st_mode)) {
         return (struct tree_size){(uint64_t)status.st_size, (uint64_t)status.st_blocks * 512};
     }
-    (void)directory_list(path, &names);
-    for (size_t i = 0; i < names.n; i++) {
-        struct tree_size part = tree_measure(TEXT("%s/%s", path, names.list[i]));
+    DIR *stream = opendir(path);
+    for (const char *name; (name = directory_next(stream)) != NULL;) {
+        struct tree_size part = tree_measure(TEXT("%s/%s", path, name));
         size.apparent_bytes += part.apparent_bytes;
         size.allocated_bytes += part.allocated_bytes;
     }
-    names_release(&names);
     return size;
 }

@@ -2,6 +2,7 @@
 #ifndef AGENT_FILES_H
 #define AGENT_FILES_H
 
+#include <dirent.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -35,6 +36,9 @@ bool file_replace(const char *path, const char *text, bool is_durable);
 bool file_replace_through(const char *path, const char *temporary, const char *text, bool is_durable);
 
 bool file_system_sync(const char *path); /* Much faster than syncing a data directory file by file. */
+
+/* For directories of any size. Returns NULL at the end, and closes @stream then. That may be NULL. */
+const char *directory_next(DIR *stream);
 
 /* Does not follow links. A path that does not exist is no error. */
 bool tree_remove(const char *path);

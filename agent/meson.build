@@ -15,6 +15,11 @@ agent_library = static_library('agent', agent_process_sources, agent_supervisor_
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
 agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)
 
+# PostgreSQL's programs have no sanitizers, and bring their own libpq.
+rewind_filter = shared_module('rewind_filter', 'worker/rewind_filter.c', name_prefix: '', include_directories: root,
+  dependencies: pq.partial_dependency(compile_args: true, includes: true), override_options: ['b_sanitize=none'],
+  install: true, install_dir: paths['privatedir'])
+
 pgregent_agent = executable('pgregent-agent', 'process/main.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
   dependencies: agent_dep, install: true, install_dir: get_option('sbindir'))

@@ -6,6 +6,7 @@
 
 #include "agent/files.h"
 #include "agent/process/parts.h"
+#include "agent/worker/places.h"
 #include "base/clock.h"
 #include "cluster/full_disk.h"
 
@@ -23,6 +24,7 @@ static struct {
     const struct agent *agent;
     uv_mutex_t lock; /* For the rest. It is never held while a disk is asked. */
     char data[PATH_SIZE_MAX];
+    char state_dir[PATH_SIZE_MAX]; /* Never changes. */
     struct disks disks;
 } shared;
 
@@ -56,6 +58,7 @@ static void watch(void *unused)
         uv_mutex_lock(&shared.lock);
         shared.disks = disks;
         uv_mutex_unlock(&shared.lock);
+        places_remember(data, shared.state_dir);
     }
 }
 
@@ -74,6 +77,7 @@ void space_start(struct agent *agent)
     uv_thread_t thread;
     shared.agent = agent;
     (void)text_format(shared.data, sizeof shared.data, "%s", agent->config.data_dir);
+    (void)text_format(shared.state_dir, sizeof shared.state_dir, "%s", agent->config.state_dir);
     if (uv_mutex_init(&shared.lock) != 0 || uv_thread_create(&thread, watch, NULL) != 0) {
         abort();
     }

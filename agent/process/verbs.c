@@ -321,6 +321,7 @@ void worker_join(const struct agent_config *config, const char *text)
                                            (unsigned)json_count_at(request, "epoch")));
     read_request(&job, request);
     node_locate(&job);
+    clone_follow_for_joiner(&job);
     take_lock(&job, true);
     reserve_wal(&job);
     clone_for_joiner(&job);

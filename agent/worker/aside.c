@@ -180,7 +180,7 @@ static void leave_links(struct job *job, const char *kept, const char *old)
         const char *link = TEXT("%s/%s", old, links.list[i]);
         job_require(job,
                     link_read(kept, links.list[i], place) &&
-                        symlink(TEXT("%s" PLACE_PREFIX "none", places_find_disk(place)), link) == 0,
+                        symlink(TEXT("%s" PLACE_NONE, places_find_disk(place)), link) == 0,
                     "create", link);
     }
     names_release(&links);

@@ -1,4 +1,5 @@
-/* The verb `reclone`: replaces the node's files with a copy of the primary, or of a standby (standby_copy.h).
+/* The verb `reclone`: replaces the node's files with a copy of the primary, of a standby (standby_copy.h) or of a backup
+ * (delta.h).
  *
  * The copy needs no controller, and the file `copy` in WORK_DIRECTORY says how far it is. Replacing the old data
  * does: it happens only for a request that is still waiting, under that request's stamp. So a new leader takes
@@ -9,6 +10,9 @@
 #include "agent/worker/job.h"
 
 void verb_reclone(struct job *job);
+
+/* Before the lock: lets this worker outlive its terminal, and waits for one that has done so. */
+void clone_follow_for_joiner(struct job *job);
 
 /* Only makes the copy, for an empty data directory, and leaves it in WORK_DIRECTORY. `pgregent join` installs it. The
  * result says whether it was "restored", and has the "stamp" that it came with. */

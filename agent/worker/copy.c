@@ -18,7 +18,9 @@
 enum {
     LOOK_EVERY_MS = 1000,
     SILENCE_MS = 30000,
-    RESERVE_BYTES = 32 << 20, /* For the WAL that is streamed meanwhile, and for the old server. */
+    FORECAST_EVERY_MS = 10000,
+    FORECAST_FROM_PERCENT = 2,
+    FIRST_WAL_BYTES = 32 << 20, /* They say nothing about the rate. */
 };
 
 static volatile sig_atomic_t is_superseded;
@@ -55,42 +57,71 @@ static bool answers(struct job *job, struct primary *primary)
     return has_answered;
 }
 
-/* After a failover, a later request ends the copy of a primary that hangs. A host that joins gets none. */
+/* After a failover, a later request ends the copy of a primary that hangs. A host that joins gets none. A cut in the
+ * network is left to the keepalives. */
 static bool should_stop_backup(struct job *job, void *data)
 {
     struct copy *copy = data;
     if ((copy->standby != NULL || job->is_joining) && clock_now_ms() - copy->heard_ms >= SILENCE_MS) {
-        copy->has_stalled = copy->standby != NULL ? !copy->standby->is_working(copy->standby->data)
-                                                  : !answers(job, copy->primary);
+        const struct primary *source = copy->standby != NULL ? copy->standby->server : copy->primary;
+        copy->has_stalled = primary_is_reachable(source) &&
+                            !(copy->standby != NULL ? copy->standby->is_working(copy->standby->data)
+                                                    : answers(job, copy->primary)) &&
+                            primary_is_reachable(source);
         copy->heard_ms = clock_now_ms();
     }
+    copy->is_short = copy->is_short || room_is_full(&copy->room);
     return is_superseded || copy->is_short || copy->has_stalled ||
            (is_time_to_look(copy) && node_was_placed_since(job));
 }
 
-/* Stopping early spares the primary a useless copy, and the old server a full disk. */
+/* Stopping early spares the primary a useless copy, and the old server a full disk. The primary's listing gives only the
+ * share of each disk, because a base backup leaves out unlogged tables. The WAL is expected to go on as it has so far. */
 static void check_space(const struct job *job, struct copy *copy, uint64_t bytes, uint64_t total_bytes)
 {
-    uint64_t left = total_bytes > bytes ? total_bytes - bytes : 0;
-    copy->needed_bytes =
-        job->is_joining ? 0 : (uint64_t)((double)total_bytes * copy->compression) + RESERVE_BYTES;
-    copy->is_short |=
-        left > 0 && places_free_bytes(job) < (uint64_t)((double)left * copy->compression) + RESERVE_BYTES / 2;
-}
-
-static void begin(const struct job *job, struct copy *copy)
-{
-    struct tree_size old = tree_measure(TEXT("%s/base", job->place));
-    *copy = (struct copy){.primary = copy->primary, .free_bytes = places_free_bytes(job), .compression = 1};
-    if (job->is_joining) { /* No old data shows how the disk compresses, so only a full one ends the copy. */
-        copy->compression = 0;
-    } else if (*job->place != '\0' && old.allocated_bytes < old.apparent_bytes) {
-        copy->compression = (double)old.allocated_bytes / (double)old.apparent_bytes;
+    const uint64_t listed = inventory_measure(copy->sizes, ""), now = clock_now_ms();
+    const double scale = listed > 0          ? (double)total_bytes / (double)listed
+                         : copy->room.n == 1 ? (double)total_bytes
+                                             : 0;
+    if (copy->forecast_ms == 0) {
+        copy->is_short = room_is_short(&copy->room, scale, copy->compression, 0);
+        copy->forecast_ms = now + FORECAST_EVERY_MS;
+    } else if (!copy->is_short && now >= copy->forecast_ms &&
+               bytes > total_bytes / 100 * FORECAST_FROM_PERCENT) {
+        const uint64_t wal = tree_measure(TEXT("%s/new/pg_wal/.", job->work)).apparent_bytes;
+        copy->is_short = copy->is_forecast =
+            wal > FIRST_WAL_BYTES &&
+            room_is_short(&copy->room, scale, copy->compression,
+                          (uint64_t)((double)(wal - FIRST_WAL_BYTES) * (double)total_bytes / (double)bytes));
+        copy->forecast_ms = now + FORECAST_EVERY_MS;
     }
 }
 
-/* False: the program failed for a reason of its own. */
-static bool conclude(struct job *job, struct copy *copy, int status, const struct program *program)
+static bool has_wal_link(const struct job *job)
+{
+    return *job->place != '\0' && path_is_link(TEXT("%s/pg_wal", job->place));
+}
+
+/* Without old data, nothing shows how a disk compresses. Then only a full one ends the copy. */
+static void begin(const struct job *job, struct copy *copy)
+{
+    const struct tree_size old =
+        *job->place != '\0' ? tree_measure(TEXT("%s/base", job->place)) : (struct tree_size){0};
+    char place[PATH_MAX];
+    room_release(&copy->room);
+    *copy = (struct copy){.primary = copy->primary, .sizes = copy->sizes};
+    copy->compression = old.allocated_bytes < old.apparent_bytes
+                            ? (double)old.allocated_bytes / (double)old.apparent_bytes
+                            : old.apparent_bytes > 0;
+    (void)room_add(&copy->room, job->data, inventory_measure(copy->sizes, "base/") + 1);
+    struct disk *disk = room_add(
+        &copy->room, has_wal_link(job) && link_read(job->place, "pg_wal", place) ? place : job->data, 0);
+    if (disk != NULL) {
+        disk->has_wal = true;
+    }
+}
+
+bool copy_conclude(struct job *job, struct copy *copy, int status, const struct program *program)
 {
     if (status == 0) {
         copy->is_short = false;
@@ -112,8 +143,7 @@ static bool conclude(struct job *job, struct copy *copy, int status, const struc
     return copy->is_short;
 }
 
-/* "OID LOCATION" on a line for each tablespace outside the data directory. NULL: see primary->error. */
-static char *list_tablespaces(struct job *job, struct primary *primary)
+char *copy_list_tablespaces(struct job *job, struct primary *primary)
 {
     return primary_ask(
         job, primary,
@@ -144,10 +174,11 @@ static char *escape_equals(const char *path, char ret_text[PATH_MAX])
     return ret_text;
 }
 
-static void map_tablespaces(struct job *job, struct primary *primary, struct names *arguments)
+static void map_tablespaces(struct job *job, struct copy *copy, struct primary *primary,
+                            struct names *arguments)
 {
     char place[PATH_MAX], from[PATH_MAX], to[PATH_MAX], *rest = NULL;
-    char *spaces = list_tablespaces(job, primary);
+    char *spaces = copy_list_tablespaces(job, primary);
     if (spaces == NULL && *job->place != '\0' && has_entries(TEXT("%s/pg_tblspc", job->place))) {
         primary_fail(job, primary, "cannot list the tablespaces of", "Check rewind.user and pg_hba.conf.");
     }
@@ -156,21 +187,12 @@ static void map_tablespaces(struct job *job, struct primary *primary, struct nam
         char *location;
         unsigned long oid = strtoul(line, &location, 10);
         location += *location == ' ';
-        if (job->is_joining) { /* As pg_basebackup would. */
-            (void)program_run(
-                job, &(struct program){.arguments = ARGUMENTS("mkdir", "-p", "-m", "700",
-                                                              places_find_disk(TEXT("%s", location)))});
-        }
         (void)places_choose(job, TEXT("pg_tblspc/%lu", oid), location, place);
+        (void)room_add(&copy->room, place, inventory_measure(copy->sizes, TEXT("pg_tblspc/%lu/", oid)));
         names_add(arguments, TEXT("--tablespace-mapping=%s=%s", escape_equals(location, from),
                                   escape_equals(place, to)));
     }
     free(spaces);
-}
-
-static bool has_wal_link(const struct job *job)
-{
-    return *job->place != '\0' && path_is_link(TEXT("%s/pg_wal", job->place));
 }
 
 static bool on_progress(struct job *job, void *data, const char *line)
@@ -235,8 +257,8 @@ static enum copy_outcome take_backup(struct job *job, struct copy *copy, const s
     if (has_wal_link(job)) {
         names_add(&arguments, TEXT("--waldir=%s", places_choose(job, "pg_wal", "", place)));
     }
-    map_tablespaces(job, source, &arguments);
     begin(job, copy);
+    map_tablespaces(job, copy, source, &arguments);
     copy->standby = standby;
     copy->heard_ms = clock_now_ms();
     job_progress(job, "checkpoint", 0, 0);
@@ -246,7 +268,7 @@ static enum copy_outcome take_backup(struct job *job, struct copy *copy, const s
                               .data = copy,
                               .on_line = on_progress,
                               .should_stop = should_stop_backup};
-    bool is_explained = conclude(job, copy, program_run(job, &program), &program);
+    bool is_explained = copy_conclude(job, copy, program_run(job, &program), &program);
     job->backs_off = copy->has_begun && !copy->is_short;
     names_release(&arguments);
     if (!is_explained) {
@@ -299,50 +321,59 @@ static bool should_stop_restore(struct job *job, void *data)
     copy->looked_ms +=
         (clock_now_ms() - copy->looked_ms) * 10; /* A large directory is measured less often. */
     job_progress(job, "restoring", bytes, bytes < copy->total_bytes ? copy->total_bytes : 0);
-    copy->is_short = places_free_bytes(job) < RESERVE_BYTES / 2;
+    copy->is_short = room_is_full(&copy->room);
     return copy->is_short || node_was_placed_since(job);
 }
 
 /* The node's stamp is going to vouch for these files (R10), so they must come from the primary's history. */
-static const char *find_flaw(struct job *job, const struct primary *primary, const char *history)
+static const char *find_flaw(struct job *job, const struct primary *primary, const char *directory,
+                             const char *history)
 {
     struct backup_label label;
     struct wal wal;
-    const char *new = TEXT("%s/new", job->work);
-    if (control_read_identifier(new) != primary->system_identifier) {
+    if (control_read_identifier(directory) != primary->system_identifier) {
         return "the command restored no backup of this cluster";
     }
-    if (!backup_label_read(new, &label) || !path_exists(TEXT("%s/PG_VERSION", new))) {
+    if (!backup_label_read(directory, &label) || !path_exists(TEXT("%s/PG_VERSION", directory))) {
         return "the backup has no backup_label or PG_VERSION";
-    }
-    if (path_is_link(TEXT("%s/pg_wal", new)) || has_entries(TEXT("%s/pg_tblspc", new)) ||
-        path_exists(TEXT("%s/tablespace_map", new))) {
-        return "the backup has tablespaces or a link to its WAL";
     }
     uint64_t end = label.start.timeline == primary->position.timeline
                        ? primary->position.lsn
                        : history_find_end(history, label.start.timeline);
     if (label.checkpoint_lsn >= end ||
-        primary_has_other_timeline(job, label.start.timeline, settings_read_stamp(new).rule_number)) {
+        primary_has_other_timeline(job, label.start.timeline, settings_read_stamp(directory).rule_number)) {
         return "the backup is not from the primary's history";
     }
-    return wal_open(job, new, &wal) && wal_remove_future_prepared(job, &wal)
+    return wal_open(job, directory, &wal) && wal_remove_future_prepared(job, &wal)
                ? NULL
                : "the backup has prepared transactions that PostgreSQL could forget";
 }
 
-/* A host that joins keeps the backup's epoch and rule. And it waits for its server to start, with no second clone to
- * fall back on. */
+/* A host that joins keeps the backup's epoch and rule. With the primary's history file, recovery leaves an old timeline
+ * where the primary did, whatever the archive holds beyond that. */
+const char *copy_find_flaw(struct job *job, struct primary *primary, const char *directory)
+{
+    primary_identify(job, primary); /* The backup may be newer than its last position. */
+    const struct stamp stamp = settings_read_stamp(directory);
+    const char *file = TEXT("%s/pg_wal/%08X.history", directory, primary->position.timeline);
+    char *history = primary_history(job, primary);
+    const char *flaw = find_flaw(job, primary, directory, history);
+    if (flaw == NULL && job->is_joining &&
+        (strcmp(stamp.group, job->stamp.group) != 0 || strcmp(stamp.cluster, job->stamp.cluster) != 0 ||
+         stamp.epoch != job->epoch)) {
+        flaw = "the backup is not from the cluster's current epoch";
+    }
+    job_require(job, flaw != NULL || *history == '\0' || file_replace(file, history, false), "write", file);
+    free(history);
+    return flaw;
+}
+
+/* It waits for its server to start, with no second clone to fall back on. */
 static const char *find_flaw_for_joiner(struct job *job, struct primary *primary)
 {
     char last[SEGMENT_NAME_SIZE] = "";
     struct wal wal;
     const char *new = TEXT("%s/new", job->work);
-    const struct stamp stamp = settings_read_stamp(new);
-    if (strcmp(stamp.group, job->stamp.group) != 0 || strcmp(stamp.cluster, job->stamp.cluster) != 0 ||
-        stamp.epoch != job->epoch) {
-        return "the backup is not from the cluster's current epoch";
-    }
     char *answer = primary_ask(job, primary,
                                TEXT(CLONE_WAL_IS_KEPT_SQL " OR current_setting('restore_command') <> ''",
                                     wal_open(job, new, &wal) ? wal_newest_segment(&wal, last) : last));
@@ -351,14 +382,10 @@ static const char *find_flaw_for_joiner(struct job *job, struct primary *primary
     return has_wal ? NULL : "the primary has neither a restore_command nor the WAL that follows the backup";
 }
 
-/* With the primary's history file, recovery leaves an old timeline where the primary did, whatever the archive
- * holds beyond that. */
-static void arrange_wal(struct job *job, const struct primary *primary, const char *history)
+static void arrange_wal(struct job *job)
 {
     char place[PATH_MAX];
     const char *wal = TEXT("%s/new/pg_wal", job->work);
-    const char *file = TEXT("%s/%08X.history", wal, primary->position.timeline);
-    job_require(job, *history == '\0' || file_replace(file, history, false), "write", file);
     if (has_wal_link(job)) {
         struct program move = {.arguments =
                                    ARGUMENTS("mv", "-T", wal, places_choose(job, "pg_wal", "", place)),
@@ -383,7 +410,7 @@ enum copy_outcome copy_restore(struct job *job, struct copy *copy)
     struct names arguments = {0};
     char text[PATH_MAX];
     /* The command would restore tablespaces over those of the old server. */
-    char *spaces = list_tablespaces(job, copy->primary);
+    char *spaces = copy_list_tablespaces(job, copy->primary);
     bool has_spaces = spaces == NULL || *spaces != '\0' || has_entries(TEXT("%s/pg_tblspc", job->place));
     free(spaces);
     if (has_spaces) {
@@ -407,18 +434,19 @@ enum copy_outcome copy_restore(struct job *job, struct copy *copy)
                               .has_no_deadline = true,
                               .data = copy,
                               .should_stop = should_stop_restore};
-    bool is_explained = conclude(job, copy, program_run(job, &program), &program);
+    bool is_explained = copy_conclude(job, copy, program_run(job, &program), &program);
     names_release(&arguments);
     if (!is_explained || copy->is_short) {
         return copy->is_short ? COPY_NO_SPACE : give_way(job, "the command failed");
     }
-    primary_identify(job, copy->primary); /* The backup may be newer than its last position. */
-    char *history = primary_history(job, copy->primary);
-    const char *flaw = find_flaw(job, copy->primary, history);
+    const char *new = TEXT("%s/new", job->work);
+    const char *flaw = path_is_link(TEXT("%s/pg_wal", new)) || has_entries(TEXT("%s/pg_tblspc", new)) ||
+                               path_exists(TEXT("%s/tablespace_map", new))
+                           ? "the backup has tablespaces or a link to its WAL"
+                           : copy_find_flaw(job, copy->primary, new);
     flaw = flaw == NULL && job->is_joining ? find_flaw_for_joiner(job, copy->primary) : flaw;
     if (flaw == NULL) {
-        arrange_wal(job, copy->primary, history);
+        arrange_wal(job);
     }
-    free(history);
     return flaw == NULL ? COPY_COMPLETE : give_way(job, flaw);
 }

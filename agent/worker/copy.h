@@ -2,7 +2,9 @@
 #ifndef AGENT_COPY_H
 #define AGENT_COPY_H
 
-#include "agent/worker/primary.h"
+#include "agent/worker/inventory.h"
+#include "agent/worker/program.h"
+#include "agent/worker/room.h"
 
 enum copy_outcome {
     COPY_COMPLETE,
@@ -20,19 +22,31 @@ struct copy_standby {
 
 struct copy {
     struct primary *primary;
-    uint64_t needed_bytes, free_bytes; /* After COPY_NO_SPACE. The first is 0 if it is not known. */
+    const struct inventory *sizes; /* The primary's. It may be empty. */
+    struct room room;              /* After COPY_NO_SPACE it names the disk. */
+    bool is_forecast;              /* Only the WAL that is yet to come would not fit. */
 
-    /* Private. */
+    /* Private, with delta.c. */
     const struct copy_standby *standby;
     bool is_short, has_begun, has_stalled;
     uint64_t looked_ms, heard_ms, total_bytes;
-    double compression; /* Allocated bytes per byte of data on the node's file system. */
+    uint64_t forecast_ms; /* When its WAL is measured next. */
+    double compression;   /* Allocated bytes per byte of data on the node's file system. */
 };
 
 /* These fail the job if a later request has superseded it. */
 enum copy_outcome copy_base_backup(struct job *job, struct copy *copy);
 enum copy_outcome copy_standby_backup(struct job *job, struct copy *copy, const struct copy_standby *standby);
 enum copy_outcome copy_restore(struct job *job, struct copy *copy);
+
+/* For the @status of a program that has copied. False: it failed for a reason of its own. */
+bool copy_conclude(struct job *job, struct copy *copy, int status, const struct program *program);
+
+/* Why the backup in @directory must not become the node, or NULL. Then it has the primary's history file. */
+const char *copy_find_flaw(struct job *job, struct primary *primary, const char *directory);
+
+/* "OID LOCATION" on a line for each tablespace outside the data directory. NULL: see primary->error. */
+char *copy_list_tablespaces(struct job *job, struct primary *primary);
 
 /* From now on SIGUSR1 tells this worker that a later request waits for its copy to end. */
 void copy_watch_for_successor(void);

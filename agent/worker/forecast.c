@@ -8,6 +8,7 @@
 #include "agent/worker/places.h"
 #include "base/clock.h"
 #include "cluster/copy_obstacles.h"
+#include "cluster/repository.h"
 
 enum { SEARCH_MS = 2000 }; /* A switchover waits for the check. */
 
@@ -82,8 +83,11 @@ static uint64_t check_disks(struct job *job)
 void forecast_repairs(struct job *job)
 {
     const uint64_t bytes = check_files(job), free_bytes = check_disks(job);
+    const bool restores = job->version >= 14 && job->config->n_command == 0 &&
+                          path_exists(TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir));
     /* A repair under way has a second copy there already. */
-    if (bytes > free_bytes && job->config->on_low_space != ON_LOW_SPACE_DISCARD && !path_exists(job->work)) {
+    if (bytes > free_bytes && !restores && job->config->on_low_space != ON_LOW_SPACE_DISCARD &&
+        !path_exists(job->work)) {
         job_warn(job, PROBLEM(.code = "no_disk_space",
                               .message = TEXT("a clone would not fit beside the old data: it has %" PRIu64
                                               " MB, and %" PRIu64 " MB are free",

@@ -262,9 +262,10 @@ void job_progress(struct job *job, const char *phase, uint64_t bytes, uint64_t t
     uint64_t rate = now > job->phase_ms ? (bytes - job->phase_bytes) * 1000 / (now - job->phase_ms) : 0;
     const char *text =
         TEXT("{\"operation\": \"%s\", \"phase\": \"%s\", \"bytes\": %llu, \"total_bytes\": %llu, "
-             "\"bytes_per_second\": %llu, \"pid\": %d}\n",
+             "\"bytes_per_second\": %llu, \"reason\": \"%s\", \"pid\": %d}\n",
              strcmp(job->verb, "reclone") == 0 ? "clone" : "rewind", phase, (unsigned long long)bytes,
-             (unsigned long long)total_bytes, (unsigned long long)rate, getpid());
+             (unsigned long long)total_bytes, (unsigned long long)rate,
+             job->reason != NULL ? job->reason : "", getpid());
     (void)file_replace(TEXT("%s/" PROGRESS_FILE, job->config->state_dir), text, false);
     if (job->is_joining && isatty(STDERR_FILENO)) {
         (void)dprintf(STDERR_FILENO, "\r\033[K%s%s", phase,

@@ -124,7 +124,8 @@ void journal_recover(struct job *job)
 {
     enum journal_state state = journal_read(job);
     if (state == JOURNAL_MOVING || state == JOURNAL_INSTALLING) {
-        const char *from = TEXT("%s/%s", job->work, state == JOURNAL_MOVING ? "old" : "new");
+        const char *from = TEXT("%s/new", job->work);
+        from = state == JOURNAL_INSTALLING && path_exists(from) ? from : TEXT("%s/old", job->work);
         move_in(job, from);
         (void)rmdir(from);
         journal_write(job, state == JOURNAL_MOVING ? JOURNAL_NONE : JOURNAL_INSTALLED);
@@ -190,6 +191,16 @@ void journal_move_out(struct job *job)
     names_release(&names);
     names_release(&own);
     job_step(job, "journal.moved_out");
+}
+
+void journal_begin_empty(struct job *job)
+{
+    journal_make_directory(job);
+    (void)text_format(job->place, sizeof job->place, "%s/old", job->work);
+    job_require(job, mkdir(job->place, 0700) == 0 || errno == EEXIST, "create", job->place);
+    journal_write(job, JOURNAL_DAMAGED);
+    const char *version = TEXT("%s/PG_VERSION", job->place);
+    job_require(job, file_replace(version, TEXT("%u\n", job->version), true), "write", version);
 }
 
 /* --- Settings */

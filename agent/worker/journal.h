@@ -6,6 +6,7 @@
  *     rewind:  NONE ─► MOVING ─► DAMAGED ─► MOVING ─► NONE
  *     clone:   NONE ─► MOVING ─► INSTALLING ─► INSTALLED ─► NONE
  *                      DAMAGED ──┘
+ *     restore: NONE ─► MOVING ─► DAMAGED ─► INSTALLING ─► INSTALLED ─► NONE
  *
  * Each state is on disk before the first change that it covers. */
 #ifndef AGENT_JOURNAL_H
@@ -16,8 +17,8 @@
 enum journal_state {
     JOURNAL_NONE,
     JOURNAL_MOVING, /* old/ and the data directory together hold usable files. After a crash they move back. */
-    JOURNAL_DAMAGED,    /* old/ is half rewound or discarded. Only a clone helps. */
-    JOURNAL_INSTALLING, /* new/ is complete. After a crash it moves in. */
+    JOURNAL_DAMAGED,    /* old/ is half rewound, half restored or discarded. Only a clone helps. */
+    JOURNAL_INSTALLING, /* new/, or else old/, is complete. After a crash it moves in. */
     JOURNAL_INSTALLED,  /* The clone has not accepted connections yet, so old/ is still kept. */
 };
 
@@ -40,6 +41,9 @@ const char *journal_find_mount_point(const struct job *job, char ret_path[PATH_M
 
 /* Moves the files of the stopped server to old/, and leaves the state MOVING. */
 void journal_move_out(struct job *job);
+
+/* For a node whose files are lost or damaged: old/ gets what a repair needs to begin there, and the state is DAMAGED. */
+void journal_begin_empty(struct job *job);
 
 /* Gives the files in @directory the node's settings as a standby, with the job's stamp and @conninfo. Unless
  * @directory is the data directory, the entries that the node has of its own are removed from it. */

@@ -249,6 +249,11 @@ static uint64_t read_served_epoch(const struct job *job)
                : 0;
 }
 
+bool node_begins_epoch(const struct job *job)
+{
+    return job->epoch > read_served_epoch(job);
+}
+
 void node_check_epoch(struct job *job)
 {
     uint64_t served = read_served_epoch(job);
@@ -267,7 +272,7 @@ void node_serve_epoch(struct job *job)
 {
     const char *path = TEXT("%s/epoch", job->config->state_dir);
     node_check_epoch(job);
-    if (job->epoch > read_served_epoch(job)) {
+    if (node_begins_epoch(job)) {
         job_require(job, file_replace(path, TEXT("%s %u\n", job->config->group, job->epoch), true), "write",
                     path);
     }

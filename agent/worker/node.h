@@ -22,6 +22,9 @@ bool node_was_placed_since(const struct job *job);
 /* That, or its stamp has a later epoch. */
 bool node_has_newer_orders(const struct job *job);
 
+/* Is it the first request of its epoch? */
+bool node_begins_epoch(const struct job *job);
+
 /* Refuses an epoch before the newest one served. The second also records this one, and needs the lock. */
 void node_check_epoch(struct job *job);
 void node_serve_epoch(struct job *job);

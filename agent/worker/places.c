@@ -1,6 +1,7 @@
 #include "agent/worker/places.h"
 
 #include <inttypes.h>
+#include <errno.h>
 #include <libgen.h>
 #include <mntent.h>
 #include <stdio.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "agent/worker/journal.h"
+#include "agent/worker/program.h"
 
 void places_require_movable(struct job *job)
 {
@@ -104,6 +106,10 @@ char *places_name(struct job *job, const char *link, const char *location, char 
     if (*job->place == '\0' || !link_read(job->place, link, disk)) {
         (void)text_format(disk, sizeof disk, "%s", location);
     }
+    if (job->is_joining) { /* As pg_basebackup would. */
+        (void)program_run(job, &(struct program){.arguments = ARGUMENTS("mkdir", "-p", "-m", "700",
+                                                                        places_find_disk(disk))});
+    }
     places_require_mounted(job, places_find_disk(disk));
     if (starts_with(TEXT("%s/", disk), TEXT("%s/", job->data))) {
         job_refuse(job,
@@ -138,19 +144,6 @@ uint64_t places_count_free_bytes(const char *directory, struct names *devices)
     }
     names_add(devices, TEXT("%ju", (uintmax_t)status.st_dev));
     return (uint64_t)disk.f_bavail * disk.f_frsize;
-}
-
-uint64_t places_free_bytes(const struct job *job)
-{
-    struct names places, devices = {0};
-    uint64_t bytes = places_count_free_bytes(job->work, &devices);
-    read_places(job, &places);
-    for (size_t i = 0; i < places.n; i++) {
-        bytes += places_count_free_bytes(dirname(places.list[i]), &devices);
-    }
-    names_release(&devices);
-    names_release(&places);
-    return bytes;
 }
 
 void places_list_links(const char *directory, struct names *ret_links)
@@ -213,17 +206,70 @@ static void clear_place(struct job *job, const char *place)
     }
 }
 
+void places_clear_link(struct job *job, const char *directory, const char *link)
+{
+    char place[PATH_MAX];
+    if (link_read(directory, link, place) && !is_in_use(job, place)) {
+        clear_place(job, place);
+    }
+}
+
 void places_clear(struct job *job, const char *directory)
 {
     struct names links;
-    char place[PATH_MAX];
     places_list_links(directory, &links);
     for (size_t i = 0; i < links.n; i++) {
-        if (link_read(directory, links.list[i], place) && !is_in_use(job, place)) {
-            clear_place(job, place);
+        places_clear_link(job, directory, links.list[i]);
+    }
+    names_release(&links);
+}
+
+void places_set_link(struct job *job, const char *link, const char *place)
+{
+    const char *draft = TEXT("%s/link", job->work), *parent = dirname(TEXT("%s", link));
+    job_require(job,
+                (mkdir(parent, 0700) == 0 || errno == EEXIST) && tree_remove(draft) &&
+                    symlink(place, draft) == 0 && rename(draft, link) == 0 && path_sync(parent),
+                "create", link);
+}
+
+/* --- The memory of the links: a line "LINK DISK" for each */
+
+#define DISKS_FILE "disks"
+
+void places_remember(const char *data, const char *state_dir)
+{
+    static char known[4 * PATH_MAX] = "?";
+    char text[sizeof known] = "", place[PATH_MAX];
+    struct names links;
+    places_list_links(data, &links);
+    for (size_t i = 0; i < links.n; i++) {
+        if (link_read(data, links.list[i], place) && strchr(place, '\n') == NULL) {
+            text_append(text, sizeof text, "%s %s\n", links.list[i], places_find_disk(place));
         }
     }
     names_release(&links);
+    /* A directory that is being moved or deleted tells nothing. */
+    if (strcmp(text, known) != 0 && path_exists(TEXT("%s/pg_wal", data)) &&
+        path_exists(TEXT("%s/pg_tblspc", data)) && path_exists(TEXT("%s/PG_VERSION", data)) &&
+        file_replace(TEXT("%s/" DISKS_FILE, state_dir), text, true)) {
+        (void)memcpy(known, text, sizeof known);
+    }
+}
+
+/* The links lead to no files, because those on the disks may be all that is left of the node's last commits. */
+void places_recall(struct job *job)
+{
+    char *text = *job->place == '\0' ? file_load(TEXT("%s/" DISKS_FILE, job->config->state_dir)) : NULL,
+         *rest = NULL;
+    for (char *line = text == NULL ? NULL : strtok_r(text, "\n", &rest); line != NULL;
+         line = strtok_r(NULL, "\n", &rest)) {
+        const char *link = TEXT("%.*s", (int)strcspn(line, " "), line), *disk = text_after(line, " ");
+        journal_begin_empty(job);
+        places_set_link(job, TEXT("%s/%s", job->place, link), TEXT("%s" PLACE_NONE, disk));
+        job_say(job, "%s goes to %s again; remove the earlier files there when the node streams", link, disk);
+    }
+    free(text);
 }
 
 void places_sync(struct job *job, const char *directory)

@@ -7,6 +7,7 @@
 #include "agent/worker/job.h"
 
 #define PLACE_PREFIX "/pgregent-clone."
+#define PLACE_NONE   PLACE_PREFIX "none" /* Never created. A link to it only names the disk. */
 
 /* Refuses if a mount point is among the files that a repair has to move. */
 void places_require_movable(struct job *job);
@@ -33,14 +34,21 @@ char *places_name(struct job *job, const char *link, const char *location, char 
 /* The bytes available on the disk of @directory, which joins the @devices. 0 if it is among them already. */
 uint64_t places_count_free_bytes(const char *directory, struct names *devices);
 
-/* The bytes available on the disks of the data directory and the recorded places together. */
-uint64_t places_free_bytes(const struct job *job);
-
 /* Forgets the recorded places, and with @removes also their contents. */
 void places_forget(struct job *job, bool removes);
 
 /* Removes what the server in @directory, such as old/, has on other disks. Its links stay. */
 void places_clear(struct job *job, const char *directory);
+void places_clear_link(struct job *job, const char *directory, const char *link);
+
+/* Creates or replaces the @link, a path in WORK_DIRECTORY. */
+void places_set_link(struct job *job, const char *link, const char *place);
+
+/* Notes in @state_dir where the links of the server in @data lead, if that has changed. For one thread of the agent. */
+void places_remember(const char *data, const char *state_dir);
+
+/* Gives a node that has lost its data directory those links again, in old/. */
+void places_recall(struct job *job);
 
 /* Writes the server in @directory to all its disks. */
 void places_sync(struct job *job, const char *directory);

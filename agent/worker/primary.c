@@ -1,6 +1,8 @@
 #include "agent/worker/primary.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +20,12 @@
 /* What follows this in a primary_conninfo was never proven to work. */
 #define TRIAL_MARK " fallback_application_name='pgregent_trial'"
 
-enum { ANSWER_MS = 30000 };
+/* Both ends of a copy wait for five minutes. A stall, as of a saturated disk, ends nothing. */
+#define PATIENT_OPTIONS                                                                                      \
+    " -c wal_sender_timeout=0 -c tcp_user_timeout=0 -c tcp_keepalives_idle=10 -c tcp_keepalives_interval=10" \
+    " -c tcp_keepalives_count=29"
+
+enum { ANSWER_MS = 30000, CONNECT_MS = 5000, ROWS_AT_ONCE = 1000 };
 
 static void set(struct pg_conninfo *login, const char *keyword, const char *value)
 {
@@ -36,7 +43,18 @@ static void add_timeouts(struct pg_conninfo *login)
     set(login, "keepalives_count", "3");
 }
 
-const char *login_format(const struct pg_conninfo *login, const char *name, char ret_text[CONNINFO_TEXT_SIZE])
+static void add_patience(struct pg_conninfo *login)
+{
+    const char *options = pg_conninfo_get(login, "options");
+    set(login, "options", TEXT("%s" PATIENT_OPTIONS, options != NULL ? options : ""));
+    set(login, "keepalives_idle", "10");
+    set(login, "keepalives_interval", "10");
+    set(login, "keepalives_count", "29");
+    pg_conninfo_remove(login, "tcp_user_timeout");
+}
+
+static const char *format(const struct pg_conninfo *login, const char *name, bool is_patient,
+                          char ret_text[CONNINFO_TEXT_SIZE])
 {
     struct pg_conninfo shown = *login;
     pg_conninfo_drop_defaults(&shown); /* The server's libpq may know more options than ours. */
@@ -44,8 +62,16 @@ const char *login_format(const struct pg_conninfo *login, const char *name, char
     pg_conninfo_remove(&shown, "application_name");
     set(&shown, "application_name", name != NULL ? name : "");
     add_timeouts(&shown);
+    if (is_patient) {
+        add_patience(&shown);
+    }
     (void)pg_conninfo_format(&shown, ret_text, CONNINFO_TEXT_SIZE);
     return pg_conninfo_get(login, "password");
+}
+
+const char *login_format(const struct pg_conninfo *login, const char *name, char ret_text[CONNINFO_TEXT_SIZE])
+{
+    return format(login, name, true, ret_text);
 }
 
 void primary_fail(struct job *job, const struct primary *primary, const char *what, const char *hint)
@@ -90,7 +116,7 @@ static PGresult *query(struct primary *primary, const struct pg_conninfo *login,
                        const char *sql, uint64_t deadline_ms, int *ret_version)
 {
     char text[CONNINFO_TEXT_SIZE];
-    const char *password = login_format(login, "pgregent_rejoin", text);
+    const char *password = format(login, "pgregent_rejoin", false, text);
     PGconn *connection = is_replication ? log_in(text, password, "true") : log_in_for_sql(text, password);
     struct patience patience = {clock_now_ms() + ANSWER_MS, deadline_ms};
     struct error err;
@@ -259,6 +285,51 @@ PGresult *primary_ask_rows(struct job *job, struct primary *primary, const char 
     struct pg_conninfo login = *primary_database(job, primary);
     set(&login, "dbname", database != NULL ? database : "");
     return query(primary, &login, false, sql, job->deadline_ms, NULL);
+}
+
+bool primary_ask_each(struct job *job, struct primary *primary, const char *sql, primary_row_cb on_row,
+                      void *data)
+{
+    char text[CONNINFO_TEXT_SIZE];
+    const char *password = format(primary_database(job, primary), "pgregent_rejoin", false, text);
+    PGconn *connection = log_in_for_sql(text, password);
+    struct error err;
+    bool is_answered = true;
+    for (int n = -1; is_answered && n != 0;) {
+        struct patience patience = {clock_now_ms() + ANSWER_MS, job->deadline_ms};
+        PGresult *rows = pg_blocking_run(
+            connection,
+            TEXT("%s FETCH %d FROM rows",
+                 n < 0 ? TEXT("BEGIN; DECLARE rows NO SCROLL CURSOR FOR %s;", sql) : "", ROWS_AT_ONCE),
+            keeps_waiting, &patience, &err);
+        is_answered = rows != NULL;
+        n = PQntuples(rows);
+        for (int i = 0; i < n; i++) {
+            on_row(data, rows, i);
+        }
+        PQclear(rows);
+        job_extend(job);
+    }
+    if (!is_answered) {
+        (void)text_format(primary->error, sizeof primary->error, "%s", err.message);
+    }
+    PQfinish(connection);
+    return is_answered;
+}
+
+bool primary_is_reachable(const struct primary *primary)
+{
+    char text[CONNINFO_TEXT_SIZE];
+    int error = 0;
+    (void)format(&primary->replication, NULL, false, text);
+    PGconn *connection = PQconnectStart(text);
+    const int fd = PQsocket(connection);
+    const bool is_reachable = fd >= 0 &&
+                              poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, CONNECT_MS) > 0 &&
+                              getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof error}) == 0 &&
+                              (error == 0 || error == ECONNREFUSED);
+    PQfinish(connection);
+    return is_reachable;
 }
 
 char *primary_history(struct job *job, struct primary *primary)

@@ -40,6 +40,14 @@ char *primary_ask(struct job *job, struct primary *primary, const char *sql);
  * clears them. */
 PGresult *primary_ask_rows(struct job *job, struct primary *primary, const char *database, const char *sql);
 
+/* The same for more rows than memory should hold. False: see @error. */
+typedef void (*primary_row_cb)(void *data, const PGresult *rows, int row);
+bool primary_ask_each(struct job *job, struct primary *primary, const char *sql, primary_row_cb on_row,
+                      void *data);
+
+/* Does its host's kernel answer? That tells a server that hangs from a cut in the network. */
+bool primary_is_reachable(const struct primary *primary);
+
 /* Fails the job with "WHAT NAME: ERROR", after a question that got no answer. @hint may be NULL. */
 __attribute__((noreturn)) void primary_fail(struct job *job, const struct primary *primary, const char *what,
                                             const char *hint);
@@ -51,7 +59,8 @@ char *primary_history(struct job *job, struct primary *primary);
  * on another one than the cluster's? */
 bool primary_has_other_timeline(const struct job *job, uint32_t timeline, uint64_t rule_number);
 
-/* @login for a command line: without the password, which is returned or NULL. @name may be NULL. */
+/* @login for the command line of a program that copies for hours, so it outlasts stalls and cuts. The password is left out,
+ * and returned or NULL. @name may be NULL. */
 const char *login_format(const struct pg_conninfo *login, const char *name,
                          char ret_text[CONNINFO_TEXT_SIZE]);
 

@@ -1,11 +1,10 @@
 #include "agent/worker/source.h"
 
+#include <inttypes.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#define DIGITS "0123456789"
 
 enum { DEFAULT_TABLESPACE = 1663 };
 
@@ -23,11 +22,6 @@ struct comparison {
     const struct inventory *own, *theirs;
     char *lack; /* The first thing that @theirs lacks. */
 };
-
-static bool is_number(const char *text)
-{
-    return *text != '\0' && text[strspn(text, DIGITS)] == '\0';
-}
 
 bool database_directory_parse(const char *path, unsigned version, struct database_directory *ret_directory)
 {
@@ -54,18 +48,16 @@ static bool is_missing(const struct comparison *comparison, const char *path)
 /* A query for a relation whose file is missing in the directory @path; NULL if none is. The caller frees it. */
 static char *compose_search(const struct comparison *comparison, const char *path, unsigned long tablespace)
 {
-    const struct inventory *own = comparison->own;
-    const char *prefix = TEXT("%s/", path);
+    const struct item *own = inventory_find(comparison->own, path),
+                      *theirs = inventory_find(comparison->theirs, path);
     char *sql = NULL;
     size_t length = 0, n = 0;
     FILE *out = open_memstream(&sql, &length);
     job_require(comparison->job, out != NULL, "compare", path);
     (void)fputs("SELECT relname, file FROM unnest('{", out);
-    for (size_t i = inventory_seek(own, prefix); i < own->n && starts_with(own->items[i].path, prefix); i++) {
-        const char *name = own->items[i].path + strlen(prefix);
-        if (is_number(name) && strlen(name) <= 10 && strtoull(name, NULL, 10) <= UINT32_MAX &&
-            inventory_find(comparison->theirs, own->items[i].path) == NULL) {
-            (void)fprintf(out, "%s%s", n++ > 0 ? "," : "", name);
+    for (size_t i = 0; i < own->n_files; i++) {
+        if (!inventory_has_file(theirs, own->files[i])) {
+            (void)fprintf(out, "%s%" PRIu32, n++ > 0 ? "," : "", own->files[i]);
         }
     }
     /* A base backup leaves out unlogged tables. */
@@ -123,7 +115,9 @@ static bool verify_relations(const struct comparison *comparison, const char *pa
 static bool verify_directory(const struct comparison *comparison, const char *path,
                              struct database_directory directory, const char *search)
 {
-    bool is_gone = is_missing(comparison, path) || is_missing(comparison, TEXT("%s/PG_VERSION", path));
+    const struct item *theirs = inventory_find(comparison->theirs, path);
+    bool is_gone =
+        theirs == NULL || (inventory_find(comparison->own, path)->has_version && !theirs->has_version);
     PGresult *catalog = primary_ask_rows(comparison->job, comparison->primary, NULL,
                                          TEXT(CATALOG_SQL, directory.database, directory.tablespace));
     bool is_verified = catalog != NULL || (!is_gone && is_denied(comparison->primary));
@@ -154,7 +148,7 @@ bool source_find_lack(struct job *job, struct primary *primary, const struct inv
     for (size_t i = 0; is_verified && *ret_lack == '\0' && i < own->n; i++) {
         struct database_directory directory;
         const char *path = own->items[i].path;
-        if (own->items[i].is_directory && database_directory_parse(path, job->version, &directory)) {
+        if (database_directory_parse(path, job->version, &directory)) {
             char *search = compose_search(&comparison, path, directory.tablespace);
             is_verified = search == NULL || verify_directory(&comparison, path, directory, search);
             free(search);

@@ -87,7 +87,7 @@ static bool await_goal(struct attempt *attempt)
 static bool prepare(struct attempt *attempt)
 {
     char stamp[STAMP_SIZE], has_room[STAMP_SIZE];
-    if (!inventory_fetch(attempt->job, attempt->primary, INVENTORY_DATABASES, &attempt->files)) {
+    if (!inventory_fetch(attempt->job, attempt->primary, NULL, NULL, &attempt->files)) {
         return REJECT(attempt, "cannot list the files of %s: %s", attempt->primary->name,
                       attempt->primary->error);
     }

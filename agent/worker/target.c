@@ -1,27 +1,16 @@
 #include "agent/worker/target.h"
 
 #include <inttypes.h>
-#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "agent/worker/journal.h"
 #include "agent/worker/places.h"
-
-enum { DISKS_MAX = 64 };
+#include "agent/worker/room.h"
 
 enum { TABLESPACE_OID, TABLESPACE_NAME, TABLESPACE_LOCATION };
-
-struct growth {
-    size_t n;
-    struct {
-        dev_t device;
-        uint64_t bytes;
-    } disks[DISKS_MAX];
-};
 
 /* --- Tablespaces */
 
@@ -97,67 +86,68 @@ static bool is_kept(const struct names *kept, const char *path)
     return names_have(kept, TEXT("%.*s", (int)strcspn(path, "/"), path));
 }
 
-static void require_access(struct job *job, const struct item *item, const struct inventory *theirs)
+struct inspection {
+    struct job *job;
+    struct names kept;
+    struct room room;
+    bool has_tablespaces;
+};
+
+static void on_own_entry(void *data, const struct entry *entry)
 {
-    const char *path = TEXT("%s/%s", job->data, item->path);
-    if (item->is_directory) {
-        job_require(job, access(path, R_OK | W_OK | X_OK) == 0, "rewind the directory", path);
-    } else if (inventory_find(theirs, item->path) != NULL && !path_is_link(path)) {
-        job_require(job, access(path, W_OK) == 0, "rewind the file", path);
-    }
+    const struct inspection *inspection = data;
+    const char *path = TEXT("%s/%s", inspection->job->data, entry->path);
+    job_require(inspection->job,
+                !entry->is_directory || is_kept(&inspection->kept, entry->path) ||
+                    access(path, R_OK | W_OK | X_OK) == 0,
+                "rewind the directory", path);
 }
 
 /* Files that pg_rewind removes do not count, because it removes them last. */
-static void require_space(struct job *job, struct growth *growth, const char *file, uint64_t bytes)
+static void require_space(struct job *job, struct room *room, const char *file, uint64_t bytes)
 {
-    struct stat status;
-    struct statvfs disk;
-    char *path = TEXT("%s/%s", job->data, file);
-    size_t at = 0;
-    while (stat(path, &status) != 0) {
-        job_require(job, strcmp(path, job->data) != 0, "read", path);
-        path = dirname(path);
-    }
-    while (at < growth->n && growth->disks[at].device != status.st_dev) {
-        at++;
-    }
-    if (at == DISKS_MAX || statvfs(path, &disk) != 0) {
-        return;
-    }
-    growth->n += at == growth->n;
-    growth->disks[at].device = status.st_dev;
-    growth->disks[at].bytes += bytes;
-    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    if (growth->disks[at].bytes > free_bytes) {
+    const struct disk *disk = room_add(room, TEXT("%s/%s", job->data, file), bytes);
+    if (disk != NULL && disk->data_bytes > disk->free_bytes) {
         job_try_later(job,
                       PROBLEM(.code = "no_disk_space",
                               .message = TEXT("not enough disk space for the rewind (%" PRIu64 " MB free)",
-                                              free_bytes >> 20),
-                              .hint = PHRASE("Free some for %s.", path)));
+                                              disk->free_bytes >> 20),
+                              .hint = PHRASE("Free some for %s.", disk->path)));
     }
 }
 
-void target_require_writable(struct job *job, struct primary *primary, const struct inventory *own,
-                             const struct inventory *theirs)
+static void on_their_entry(void *data, const struct entry *entry)
 {
-    struct names kept;
-    struct growth growth = {0};
-    if (inventory_seek(theirs, "pg_tblspc/") != inventory_seek(theirs, "pg_tblspc/~")) {
+    struct inspection *inspection = data;
+    struct job *job = inspection->job;
+    struct stat old = {0};
+    const char *path = TEXT("%s/%s", job->data, entry->path);
+    inspection->has_tablespaces |= starts_with(entry->path, "pg_tblspc/");
+    if (entry->is_directory ||
+        strstr(entry->path, "/pgsql_tmp") != NULL) { /* It copies no temporary files. */
+        return;
+    }
+    if (!is_kept(&inspection->kept, entry->path) && lstat(path, &old) == 0 && S_ISREG(old.st_mode)) {
+        job_require(job, access(path, W_OK) == 0, "rewind the file", path);
+    }
+    if (entry->bytes > (uint64_t)old.st_size) {
+        require_space(job, &inspection->room, entry->path, entry->bytes - (uint64_t)old.st_size);
+    }
+}
+
+void target_require_writable(struct job *job, struct primary *primary, uint64_t wal_bytes,
+                             struct inventory *ret_theirs)
+{
+    struct inspection inspection = {.job = job};
+    journal_list_own_files(job, &inspection.kept);
+    inventory_walk(job->data, on_own_entry, &inspection);
+    require_space(job, &inspection.room, "pg_wal", wal_bytes);
+    if (!inventory_fetch(job, primary, on_their_entry, &inspection, ret_theirs)) {
+        primary_fail(job, primary, "pg_rewind cannot read the files of", NULL);
+    }
+    if (inspection.has_tablespaces) {
         require_locations(job, primary);
     }
-    journal_list_own_files(job, &kept);
-    for (const struct item *item = own->items; item < own->items + own->n; item++) {
-        if (!is_kept(&kept, item->path)) {
-            require_access(job, item, theirs);
-        }
-    }
-    for (const struct item *item = theirs->items; item < theirs->items + theirs->n; item++) {
-        const struct item *old = is_kept(&kept, item->path) ? NULL : inventory_find(own, item->path);
-        uint64_t old_bytes = old != NULL ? old->bytes : 0;
-        /* It copies no temporary files. */
-        if (!item->is_directory && item->bytes > old_bytes && strstr(item->path, "/pgsql_tmp") == NULL) {
-            require_space(job, &growth, item->path, item->bytes - old_bytes);
-        }
-    }
-    names_release(&kept);
+    names_release(&inspection.kept);
+    room_release(&inspection.room);
 }

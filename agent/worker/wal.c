@@ -9,7 +9,7 @@
 
 #define HEX "0123456789ABCDEF"
 
-enum { CONTROL_STATE_OFFSET = 16 }; /* The same in ControlFileData of all supported versions. */
+enum { PAGE_ADDRESS_OFFSET = 8, PAGE_HEADER_BYTES = 24, SEGMENT_HEADER_BYTES = 40, RECORD_ALIGNMENT = 8 };
 
 enum control_state control_read_state(const char *directory)
 {
@@ -44,6 +44,8 @@ bool wal_open(struct job *job, const char *directory, struct wal *ret_wal)
         ret_wal->consistent_at.timeline =
             (uint32_t)number_after(program.output, "Min recovery ending loc's timeline:");
     }
+    (void)lsn_after(program.output, "Latest checkpoint location:", &ret_wal->checkpoint_lsn);
+    (void)lsn_after(program.output, "Latest checkpoint's REDO location:", &ret_wal->redo_lsn);
     return has_run && ret_wal->page_bytes >= 1024 && ret_wal->page_bytes <= 65536 &&
            ret_wal->segment_bytes >= 1 << 20 && ret_wal->segment_bytes <= 1 << 30;
 }
@@ -107,6 +109,14 @@ bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t
            (long)size;
 }
 
+bool wal_has_page(const struct wal *wal, struct position at)
+{
+    uint64_t address = 0;
+    return wal_read(wal, (struct position){at.timeline, at.lsn + PAGE_ADDRESS_OFFSET}, &address,
+                    sizeof address) &&
+           address == at.lsn;
+}
+
 /* --- Records */
 
 /* Unless pg_waldump is told where to look, it reads any segment first, and gives up if that one is still empty.
@@ -135,6 +145,40 @@ bool wal_has_record(struct job *job, const struct wal *wal, struct position at)
 {
     struct program program;
     return dump_record(job, wal, at, &program);
+}
+
+/* pg_waldump names the last record that it has read, and reports a file that it cannot read in other words. */
+uint64_t wal_find_end(struct job *job, const struct wal *wal, struct position from)
+{
+    char first[PATH_MAX], last[SEGMENT_NAME_SIZE], text[LSN_TEXT_SIZE];
+    struct position at = from;
+    uint32_t length = 0;
+    struct program program = {
+        .arguments = ARGUMENTS(TEXT("%s/pg_waldump", job->bin), "--quiet", "--start",
+                               lsn_format(from.lsn, text, sizeof text), segment_path(wal, from, first),
+                               TEXT("%s/pg_wal/%s", wal->directory, wal_newest_segment(wal, last))),
+        .has_no_deadline = true};
+    if (program_run(job, &program) != 1 || !lsn_after(program.output, "error in WAL record at ", &at.lsn) ||
+        at.lsn < from.lsn || strstr(program.output, "out of memory") != NULL ||
+        !wal_read(wal, at, &length, sizeof length)) {
+        return 0;
+    }
+    uint64_t left = ((uint64_t)length + RECORD_ALIGNMENT - 1) / RECORD_ALIGNMENT * RECORD_ALIGNMENT;
+    for (uint64_t room; left > (room = wal->page_bytes - at.lsn % wal->page_bytes); left -= room) {
+        at.lsn += room;
+        at.lsn += at.lsn % wal->segment_bytes == 0 ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES;
+    }
+    return at.lsn + left;
+}
+
+uint64_t wal_find_redo(struct job *job, const struct wal *wal, struct position at)
+{
+    struct program program;
+    uint64_t lsn = 0;
+    if (!path_exists(segment_path(wal, at, (char[PATH_MAX]){0}))) {
+        at.timeline = wal_newest_timeline_at(wal, at.lsn); /* A later one begins in that segment. */
+    }
+    return dump_record(job, wal, at, &program) && lsn_after(program.output, " redo ", &lsn) ? lsn : 0;
 }
 
 /* The minimum recovery point lags behind records that change no page. pg_basebackup has mostly streamed those too. */

@@ -21,11 +21,13 @@ enum control_state control_read_state(const char *directory);
 uint64_t control_read_identifier(const char *directory);
 
 enum { SEGMENT_NAME_SIZE = 25 };
+enum { CONTROL_STATE_OFFSET = 16 }; /* The same in ControlFileData of all supported versions. */
 
 struct wal {
     const char *directory; /* A data directory. Borrowed. */
     uint64_t segment_bytes, page_bytes;
     struct position consistent_at; /* The minimum recovery point, where a base backup of a standby ends. */
+    uint64_t checkpoint_lsn, redo_lsn; /* Of the last checkpoint or restartpoint. */
 };
 
 /* Asks pg_controldata. False: it cannot read pg_control. */
@@ -43,6 +45,15 @@ uint32_t wal_newest_timeline_at(const struct wal *wal, uint64_t lsn);
 
 /* Reads from the segment that holds @at. False: it is missing or too short. */
 bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t size);
+
+/* Was the page that begins at @at written? A recycled segment holds old bytes, but each page tells its address. */
+bool wal_has_page(const struct wal *wal, struct position at);
+
+/* The end of the last whole record, of those from @from on. 0: there is none, or the end is in doubt. */
+uint64_t wal_find_end(struct job *job, const struct wal *wal, struct position from);
+
+/* Where recovery begins for the checkpoint whose record is at @at. 0: it cannot be read. */
+uint64_t wal_find_redo(struct job *job, const struct wal *wal, struct position at);
 
 /* Does a whole record begin at @at? */
 bool wal_has_record(struct job *job, const struct wal *wal, struct position at);

@@ -216,7 +216,7 @@ bool wal_archive_fetch(struct job *job, const char *segment_name, const char *pa
     const json_t *source = find_source(job);
     const enum fetch_outcome outcome =
         source != NULL ? wal_archive_get(job, source, segment_name, path, error) : FETCH_MISSING;
-    if (outcome == FETCH_FAILED) {
+    if (outcome == FETCH_FAILED && strcmp(job->verb, "reclone") != 0) { /* A clone can do without. */
         fail_to_read(job, error);
     }
     return outcome == FETCH_DONE;

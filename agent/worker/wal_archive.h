@@ -12,7 +12,7 @@
 bool wal_archive_exists(struct job *job);
 
 /* Copies one file, by its exact name, to the absolute @path. False: there is no archive, or it lacks the file. If the store
- * fails, so does the job, with archive_unreadable. An operator's command may need the node's files to be in their place. */
+ * fails, so does a rejoin, with archive_unreadable. An operator's command may need the node's files to be in their place. */
 bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path);
 
 /* Makes the reader (wal_reader.h) the restore_command of the stopped standby in @directory, in place of any other value in

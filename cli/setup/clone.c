@@ -9,6 +9,7 @@
 #include "base/failpoint.h"
 #include "base/problem_json.h"
 #include "cli/setup/internal.h"
+#include "cluster/agent_protocol.h"
 #include "cluster/stamp.h"
 #include "setup/host/install_paths.h"
 #include "setup/postgres/data_directory.h"
@@ -55,6 +56,12 @@ static const json_t *choose_standby(const struct setup *setup, const json_t *clu
     return chosen;
 }
 
+static bool has_backups(const json_t *cluster)
+{
+    return *text_of(json_object_get(cluster, "backups"), "repository_id") != '\0' &&
+           program_find("pgbackrest") != NULL;
+}
+
 static bool plan_clone(struct setup *setup)
 {
     const struct host *host = &setup->host;
@@ -63,12 +70,12 @@ static bool plan_clone(struct setup *setup)
     if (host->fate == DATA_KEPT) {
         return false;
     }
-    if (*host->site != '\0') {
-        (void)api_ask(setup->data, cluster_target(setup, ""), NULL, &cluster, NULL);
-    }
+    (void)api_ask(setup->data, cluster_target(setup, ""), NULL, &cluster, NULL);
     (void)agent_file_read_clone(&settings, NULL);
     if (json_array_size(json_object_get(settings, "command")) > 0) {
         restore = "Restore a backup, with clone.command of " AGENT_FILE ". If it is of no use:\n";
+    } else if (has_backups(cluster)) {
+        restore = "Restore the cluster's newest backup. If it is of no use, or a copy is faster:\n";
     }
     const json_t *standby = choose_standby(setup, cluster);
     if (standby == NULL) {
@@ -92,7 +99,8 @@ static const char *primary_conninfo(const struct setup *setup)
 }
 
 /* As hooks/agent_hook.c would ask. @cluster is the status, or NULL before the adoption. @standby may be NULL. */
-static const char *compose_request(const struct setup *setup, const json_t *cluster, const json_t *standby)
+static const char *compose_request(const struct setup *setup, const json_t *cluster, const json_t *standby,
+                                   bool is_anew, bool uses_backups)
 {
     const char *primary =
         *text_of(cluster, "primary") != '\0' ? text_of(cluster, "primary") : setup->primary_host;
@@ -102,10 +110,19 @@ static const char *compose_request(const struct setup *setup, const json_t *clus
         "timeout_ms", TIMEOUT_MS, "arguments", "primary", "name", primary, "primary_conninfo",
         primary_conninfo(setup), "source", "name", text_of(standby, "name"), "replication_host",
         text_of(standby, "host"), "replication_port", (json_int_t)number_of(standby, "port"));
+    json_t *arguments = json_object_get(request, "arguments");
+    (void)json_object_set_new(arguments, "anew", json_boolean(is_anew));
+    if (uses_backups) {
+        (void)json_object_set_new(arguments, "backups",
+                                  json_pack("{s:s, s:{s:s, s:s, s:i}}", "repository",
+                                            text_of(json_object_get(cluster, "backups"), "repository_id"),
+                                            "source", "name", primary, "host", setup->primary_host,
+                                            "agent_port", AGENT_PORT));
+    }
     return keep_memory(json_dumps(keep_json(request), JSON_COMPACT));
 }
 
-/* The worker ends with this process. The next one removes what it has left. */
+/* The worker outlives this process and its terminal. The next one waits for it, and takes its copy. */
 static int run_worker(const struct setup *setup, const char *request, json_t **ret_result, struct error *err)
 {
     const char *output = "";
@@ -127,12 +144,20 @@ static int make_copy(struct setup *setup, bool may_use_standby, bool *ret_is_out
         return rv;
     }
     const json_t *standby = may_use_standby ? choose_standby(setup, before) : NULL;
-    rv = run_worker(setup, compose_request(setup, before, standby), &result, err);
+    rv = run_worker(setup, compose_request(setup, before, standby, !may_use_standby, has_backups(before)),
+                    &result, err);
+    if (rv == ERR_REJECTED && strcmp(error_problem(err).code, "repository_missing") == 0) {
+        rv =
+            run_worker(setup, compose_request(setup, before, standby, !may_use_standby, false), &result, err);
+    }
     (void)FAILPOINT("setup.clone.copied");
     (void)stamp_parse(text_of(result, "stamp"), &stamp);
     const bool is_restored = is_set(result, "restored");
+    /* An earlier run may have chosen another. */
+    const json_t *source = find_named(before, "nodes", stamp.node);
     const bool is_of_standby =
-        standby != NULL && !is_restored && strcmp(stamp.node, text_of(standby, "name")) == 0;
+        source != NULL && !is_restored && strcmp(stamp.node, text_of(before, "primary")) != 0;
+    standby = is_of_standby ? source : standby;
     if (is_of_standby || (standby != NULL && rv != ERR_OK)) { /* A failover may be what ended the copy. */
         int found = find_primary(setup->data, setup, &after, err);
         if (found != ERR_OK) {

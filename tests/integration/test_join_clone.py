@@ -1,10 +1,13 @@
 """`join` copies through the agent's worker: at clone.max_rate, with clone.command, and not for ever."""
 import contextlib
+import os
 import re
 import shutil
+import signal
 
 import pytest
 
+from lab.backups import find_processes
 from lab.hosts import Lab, wait_for
 from lab.installation import TOKEN, Installation
 
@@ -104,6 +107,8 @@ def test_join_is_killed_in_its_copy_and_then_gives_up_a_hung_standby():
         join = db3.start(f"echo $$ >pid; exec pgregent join {token} --site west --replace-data --yes")
         orphans = wait_for_copy(db2)
         db3.run("kill -KILL $(cat pid)")
+        for worker in find_processes(db3, "pgregent-agent"):
+            os.kill(worker, signal.SIGKILL)
         join.wait()
 
         join = db3.start("pgregent join --yes; exit")

@@ -35,6 +35,8 @@ def install(lab: hosts.Lab) -> pathlib.Path:
     program: pathlib.Path = lab.directory / "pgregent-agent"
     if not program.exists():
         shutil.copy(BUILD / "agent/pgregent-agent", program)
+        with contextlib.suppress(FileNotFoundError):  # The demo does without.
+            shutil.copy(BUILD / "agent/rewind_filter.so", lab.directory)
     return program
 
 

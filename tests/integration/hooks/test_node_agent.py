@@ -159,6 +159,8 @@ def test_a_clone_ends_a_rewind_that_hangs(servers, lab, step):
         case "$*" in {arguments}) [ -s {hung} ] || {{ echo $$ >{hung}; exec sleep 600; }} ;; esac
         exec {postgres.program(name)} "$@\"""")
     diverge(pg1, pg2, pg3)
+    if step == "dry run":  # Only a node with a checkpoint after the fork needs one.
+        pg1.start()
     promote(pg2)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         rewind = pool.submit(act, pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs)
@@ -180,7 +182,7 @@ def test_a_rewind_on_a_mount_point_is_killed_at_each_step(servers):
     diverged = pg1.data.with_name("diverged")
     with mounted(pg1, "300M"):
         # Each of these is undone, and the next attempt gets further.
-        for step in "operation.locked", "server.stopped", "rewind.recovered", *MOVING_OUT:
+        for step in "operation.locked", "server.stopped", *MOVING_OUT:
             kill_at(step, pg1, "rejoin", 2, pg2)
             wait_for((pg1.data / "PG_VERSION").exists, "the agent has put the files back by itself")
         wait_for(lambda: not agent_of(pg1).workers(), "it has finished")

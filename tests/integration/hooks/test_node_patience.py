@@ -64,6 +64,8 @@ def fixture_waits(servers, capsys):
             output = capsys.readouterr().out
             assert code == 1 and cause in output, output
             assert (pg1.data / "PG_VERSION").exists() and not (pg1.data / "backup_label").exists()
+            if is_agent() and event == "rejoin":
+                ask_status(pg1, wanted=True)  # Ends the pause before the next attempt.
     return waits
 
 

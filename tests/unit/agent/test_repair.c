@@ -9,8 +9,10 @@
 #include "agent/activity.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/backoff.h"
+#include "agent/worker/choice.h"
 #include "agent/worker/places.h"
 #include "agent/worker/proof.h"
+#include "agent/worker/room.h"
 #include "agent/worker/source.h"
 #include "agent/worker/wal_reader.h"
 
@@ -164,6 +166,45 @@ static void test_the_archive_is_read_only_along_the_history_of_the_primary(void 
     assert_false(wal_reader_admits("", 4, 1, 4, bytes)); /* The WAL receiver has yet to fetch it. */
 }
 
+#define GB(n) ((uint64_t)(n) << 30)
+
+static void test_the_cheapest_repair_is_chosen(void **state)
+{
+    (void)state;
+    struct estimate large = {.data_bytes = GB(2000), .processes = 8, .backup_wal_bytes = GB(500)};
+    assert_true(choice_prefers_restore(&large));
+    large.fork_wal_bytes = GB(100); /* Half an hour at 50 MB a second. */
+    assert_true(choice_prefers_rewind(&large, choice_cost_restore(&large)));
+    large.fork_wal_bytes = GB(4000);
+    assert_false(choice_prefers_rewind(&large, choice_cost_restore(&large)));
+    large.backup_wal_bytes = GB(2000);
+    assert_false(choice_prefers_restore(&large));
+
+    const struct estimate small = {.data_bytes = GB(1) / 2,
+                                   .processes = 2,
+                                   .backup_wal_bytes = GB(1),
+                                   .changed_bytes = GB(100),
+                                   .fork_wal_bytes = GB(4)};
+    assert_true(choice_prefers_restore(&small) && choice_prefers_rewind(&small, small.data_bytes));
+}
+
+static void test_each_disk_needs_its_own_room(void **state)
+{
+    (void)state;
+    char data[] = "/data", wal[] = "/wal";
+    struct room room = {
+        .n = 2,
+        .disks = {{.path = data, .free_bytes = GB(1000), .data_bytes = GB(100), .may_compress = true},
+                  {.path = wal, .free_bytes = GB(10), .reserve_bytes = GB(1), .has_wal = true}}};
+    assert_false(room_is_short(&room, 1, 1, GB(9)));
+    assert_true(room_is_short(&room, 1, 0.5, GB(10)));
+    assert_string_equal(room.path, "/wal");
+    assert_int_equal(room.needed_bytes, GB(11));
+    assert_false(room_is_short(&room, 15, 0.5, 0));
+    assert_true(room_is_short(&room, 15, 1, 0));
+    assert_string_equal(room.path, "/data");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +216,8 @@ int main(void)
         cmocka_unit_test(test_the_archiver_is_told_from_a_session_of_that_name),
         cmocka_unit_test(test_the_directories_of_databases_are_recognized),
         cmocka_unit_test(test_a_disk_in_fstab_has_to_be_mounted),
+        cmocka_unit_test(test_the_cheapest_repair_is_chosen),
+        cmocka_unit_test(test_each_disk_needs_its_own_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
