@@ -2,7 +2,7 @@
 #ifndef BACKUP_PGBACKREST_H
 #define BACKUP_PGBACKREST_H
 
-#include "agent/backup/store.h"
+#include "agent/worker/store.h"
 #include "agent/worker/program.h"
 
 #define REPOSITORY_HINT                                                                                             \

@@ -2,8 +2,8 @@
 #ifndef BACKUP_SURVEY_H
 #define BACKUP_SURVEY_H
 
-#include "agent/backup/catalog.h"
-#include "agent/backup/store.h"
+#include "agent/worker/catalog.h"
+#include "agent/worker/store.h"
 
 struct survey {
     struct repository repository;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "agent/answer.h"
-#include "agent/backup/store.h"
+#include "agent/worker/store.h"
 #include "agent/backup/task.h"
 #include "agent/files.h"
 #include "agent/health/health.h"

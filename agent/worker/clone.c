@@ -11,7 +11,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "agent/backup/store.h"
+#include "agent/worker/store.h"
 #include "agent/lock.h"
 #include "agent/settings.h"
 #include "agent/worker/aside.h"

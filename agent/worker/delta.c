@@ -8,10 +8,10 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "agent/backup/pgbackrest.h"
 #include "agent/postmaster.h"
 #include "agent/worker/node.h"
 #include "agent/worker/places.h"
+#include "agent/worker/store.h"
 #include "agent/worker/supply.h"
 #include "agent/worker/wal_archive.h"
 #include "base/clock.h"
@@ -45,11 +45,13 @@ static int run(struct job *job, const struct delta *delta, const char *const *ar
     program->arguments = NULL;
     names_release(&all);
     if (status != 0) {
-        const struct repository keys = {.definition = read_definition(job)};
-        (void)pgbackrest_find_error(&keys, program->output, error);
+        json_t *definition = read_definition(job);
+        repository_hide_secrets(definition, program->output);
+        json_decref(definition);
+        const char *cause = text_after(text_after(program->output, "ERROR: ["), "]: ");
+        (void)text_format(error, sizeof error, "%.*s", (int)strcspn(cause, "\n"), cause);
         (void)text_format(program->output, sizeof program->output, "%s",
                           *error != '\0' ? error : "pgBackRest did not finish");
-        json_decref(keys.definition);
     }
     return status;
 }

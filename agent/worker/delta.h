@@ -5,7 +5,7 @@
 #ifndef AGENT_DELTA_H
 #define AGENT_DELTA_H
 
-#include "agent/backup/catalog.h"
+#include "agent/worker/catalog.h"
 #include "agent/worker/choice.h"
 #include "agent/worker/copy.h"
 

@@ -33,7 +33,6 @@
 #include "base/clock.h"
 #include "base/memory.h"
 #include "base/pg_blocking.h"
-#include "paths.h"
 
 #define NEEDS_CLONE ": it needs a clone"
 #define START_LINE  "rewinding from last common checkpoint at "
@@ -308,10 +307,10 @@ static bool has_lost_source(struct job *job, void *data)
 /* Beside the program, as in a build directory, or else where it is installed. */
 static char *find_filter(char ret_path[PATH_MAX])
 {
-    (void)text_format(ret_path, PATH_MAX, "%s/" FILTER_LIBRARY,
-                      link_read("/proc/self", "exe", ret_path) ? dirname(TEXT("%s", ret_path)) : "");
-    return path_exists(ret_path) ? ret_path
-                                 : text_format(ret_path, PATH_MAX, PGREGENT_PRIVATEDIR "/" FILTER_LIBRARY);
+    const char *programs = link_read("/proc/self", "exe", ret_path) ? dirname(TEXT("%s", ret_path)) : "";
+    return path_exists(text_format(ret_path, PATH_MAX, "%s/" FILTER_LIBRARY, programs))
+               ? ret_path
+               : text_format(ret_path, PATH_MAX, "%s/../lib/pgregent/" FILTER_LIBRARY, programs);
 }
 
 static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry, struct program *ret_program)

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/backup/catalog.h"
+#include "agent/worker/catalog.h"
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"

@@ -1,6 +1,6 @@
 /* What a repository holds, and what can be restored from that. Pure: survey.c gets the texts from pgBackRest. */
-#ifndef BACKUP_CATALOG_H
-#define BACKUP_CATALOG_H
+#ifndef AGENT_CATALOG_H
+#define AGENT_CATALOG_H
 
 #include <jansson.h>
 

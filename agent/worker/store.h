@@ -1,6 +1,6 @@
 /* The definitions of repositories that this host has (cluster/repository.h), and pgBackRest's configuration for them. */
-#ifndef BACKUP_STORE_H
-#define BACKUP_STORE_H
+#ifndef AGENT_STORE_H
+#define AGENT_STORE_H
 
 #include "agent/worker/job.h"
 #include "cluster/repository.h"

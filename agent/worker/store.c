@@ -1,5 +1,5 @@
 #define _GNU_SOURCE /* memfd_create() */
-#include "agent/backup/store.h"
+#include "agent/worker/store.h"
 
 #include <errno.h>
 #include <stdio.h>

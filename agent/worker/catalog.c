@@ -1,4 +1,4 @@
-#include "agent/backup/catalog.h"
+#include "agent/worker/catalog.h"
 
 #include <inttypes.h>
 #include <stdio.h>
