@@ -161,6 +161,48 @@ def test_a_standby_catches_up_across_a_fork_that_the_archive_has_both_sides_of(s
     site.wait_whole()
 
 
+@contextlib.contextmanager
+def with_backups(site, server, primary, names):
+    """The agent of @server uses a repository of pgBackRest with the segments @names. Yields the repository."""
+    state, repository = site.group.agents[server.name].state, site.lab.directory / "repository"
+    files = {"pgbackrest.conf": f"[global]\nrepo1-path={repository}\nlog-level-file=off\nlock-path={repository}\n"
+                                f"[main]\npg1-path={primary.data}\npg1-socket-path={primary.host.storage}\n",
+             "backup/repository": "0" * 32, f"backup/{'0' * 32}.json": '{"stanza": "main"}'}
+    for directory in repository, state / "backup":
+        directory.mkdir(exist_ok=True)
+        postgres.give(directory)
+    for name, text in files.items():
+        (state / name).write_text(text)
+    for command in ["stanza-create"], *(["archive-push", site.archive / name] for name in names):
+        done = primary.host.run([postgres.pgbackrest(), f"--config={state}/pgbackrest.conf", "--stanza=main", *command],
+                                user="postgres", group="postgres", extra_groups=[], cwd="/",
+                                env={**os.environ, "HOME": str(repository)})
+        assert done.returncode == 0, done.stdout + done.stderr
+    try:
+        yield repository
+    finally:
+        for name in files:
+            (state / name).unlink()
+
+
+@pytest.mark.on_request
+@pytest.mark.independent
+@pytest.mark.extras
+def test_a_standby_waits_for_pgbackrest_and_catches_up(site, monkeypatch):
+    primary, _, absent = site.wait_whole()
+    monkeypatch.setenv("PATH", f"{postgres.pgbackrest().parent}:{os.environ['PATH']}")
+    absent.stop()
+    first = outrun(primary)
+    names = sorted(file.name for file in site.archive.glob("?" * 24) if file.name >= first)
+    with keeping_its_files(absent), with_backups(site, absent, primary, names) as repository, store(absent, "fails"):
+        (repository / "archive").rename(repository / "away")
+        absent.start()
+        assert "repo" in site.wait_problem(absent, "cannot read the WAL archive")["detail"]
+        (repository / "away").rename(repository / "archive")
+        site.wait_whole()
+    assert not (absent.data / "pg_wal/pgregent_archive").exists()
+
+
 @pytest.mark.on_request
 @pytest.mark.independent
 def test_a_store_that_hangs_holds_up_no_switchover(site):
