@@ -28,7 +28,7 @@ struct facts {
     struct snapshot snapshot;
     struct slot_view slots; /* Version 0: not read. */
     uint64_t written_bytes, written_s, retained_bytes; /* Of a primary: see slots.c. */
-    bool has_archive;
+    bool has_archive, has_sample;
     json_t *groups; /* For each role that pg_hba.conf has to admit: itself, and those that it is in. */
     struct trial_login login;
 };

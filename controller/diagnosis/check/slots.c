@@ -10,7 +10,7 @@
 
 enum {
     SHORT_RETENTION_S = 1800, /* A reboot with crash recovery can take that long. */
-    SAMPLE_BYTES = 256 << 20, /* Less WAL says little about the rate. */
+    SAMPLE_BYTES = 256 << 20, /* Less WAL says little about the rate, unless pg_wal keeps no more. */
 };
 
 /* The segments that were finished within the last hour, as far as pg_wal goes back, and the time that they span. */
@@ -49,6 +49,9 @@ void run_read_slots(struct action *action, int step)
                      : facts->slots.is_bounded ? strtoull(action_text(action, 0, 3), NULL, 10)
                                                : settings_slots_max_wal_bytes(settings);
         facts->retained_bytes = slot_bytes > keep_bytes ? slot_bytes : keep_bytes;
+        facts->has_sample =
+            facts->written_bytes >= SAMPLE_BYTES || facts->written_bytes + facts->slots.segment_bytes >=
+                                                        (keep_bytes != 0 ? keep_bytes : slot_bytes / 2);
         facts->has_archive = action_true(action, 0, 4);
         action_return(action);
         return;
@@ -76,8 +79,7 @@ static void judge_retention(struct action *action)
         PHRASE("it retains %llu MB of WAL for an absent standby, which covers %.*f minutes at the"
                " recent %.2f MB/s",
                retained_mb, covered_s < 600, covered_s / 60, rate / (1 << 20));
-    if (facts->has_archive || covered_s >= SHORT_RETENTION_S ||
-        (facts->written_bytes < SAMPLE_BYTES && facts->written_bytes < facts->retained_bytes / 2)) {
+    if (facts->has_archive || covered_s >= SHORT_RETENTION_S || !facts->has_sample) {
         finding_add(action, PASSED, primary, "%s%s", text,
                     facts->has_archive ? "; the archive has the rest" : "");
     } else {
