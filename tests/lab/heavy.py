@@ -11,6 +11,7 @@ behind. A checkpoint takes STEP_S, a start replays for about as long, and retent
 import collections
 import contextlib
 import dataclasses
+import subprocess
 import time
 
 from lab import slowness
@@ -29,6 +30,7 @@ REPLAY_RATE = 2 * WAL_RATE
 BURST, BURST_EVERY_S = 30 * MB, 15
 BACKLOG_S = 3  # An event begins when both standbys have at least so much to replay.
 ABSENCE_S = 3 * STEP_S  # A checkpoint keeps the WAL since it began, whatever the retention.
+PATIENCE_S = 400
 SETTINGS = "max_wal_size=128MB min_wal_size=32MB wal_keep_size=16MB max_slot_wal_keep_size=32MB"
 
 # A row for each page, so that few updates leave a checkpoint much to write. Most of the WAL is in messages, which cost
@@ -83,13 +85,20 @@ class Toll:
 
 
 class HeavyMachine(MachineWithDisk):
-    patience_s = 400
+    patience_s = PATIENCE_S
+
+    def _make_disk(self, copy_of=None):
+        """The copy is of a plain Machine, whose retention SETTINGS replace."""
+        super()._make_disk(copy_of)
+        if copy_of:
+            subprocess.run(["mv", self._place / "upper/var/lib/postgresql" / self.version, self.disk.place], check=True)
 
 
 class HeavyInstallation(BackedUp):
     """It is slow and busy inside `with`. With @has_backups, pgregent archives its WAL and has taken a backup."""
 
-    patience_s = 400
+    patience_s = PATIENCE_S
+    copied_type = HeavyMachine
 
     def __init__(self, lab, has_backups=False, disk_size=4 << 30, **options):
         super().__init__(lab, machine_type=HeavyMachine, disk_size=disk_size, **options)

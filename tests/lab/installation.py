@@ -123,12 +123,13 @@ class Installation:
     `machines` have a server, and `witnesses` have none. `dsn` leads to the servers, and `pooled_dsn` to the poolers."""
 
     patience_s = 120  # If it is not healthy after so long, it is waiting for an operator.
+    copied_type = Machine  # Only these machines can boot from the copy.
 
     def __init__(self, lab, release=None, version=None, hosts=None, *, machine_type=Machine, package=None, page=PAGE,
                  without_poolers=False, typed=False, **options):
         self.lab, self.version = lab, version or choose_version()
-        is_special = release or package or hosts or lab.sites or options.keys() - {"shared"}
-        is_copy = stock.DIRECTORY and (page, machine_type) == (PAGE, Machine) and not (is_special or typed)
+        is_special = release or package or hosts or lab.sites or options.keys() - {"shared", "disk_size"}
+        is_copy = stock.DIRECTORY and (page, machine_type) == (PAGE, self.copied_type) and not (is_special or typed)
         if is_copy:
             options["copy_of"] = stock.provide(f"installation-{self.version}", self._save_original)
         package = package or (packages.released(release) if release else packages.built())
@@ -298,7 +299,7 @@ class Installation:
 
         leader = min(pid for pid in machine.host.pids() if read(f"/proc/{pid}/comm") == "pgregentd\n")
         command = self.others(machine)[0].start("pgregent switchover main --yes")
-        wait_for(lambda: read(pid_file) != running, "the primary shuts down", every=0.002)
+        wait_for(lambda: read(pid_file) != running, "the primary shuts down", self.patience_s, every=0.002)
         os.kill(leader, signal.SIGKILL)
         command.communicate()
 
