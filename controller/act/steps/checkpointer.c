@@ -122,14 +122,16 @@ void run_prove_list_read(struct action *action, int step)
         proof->may_commit = action->command.kind == COMMAND_INSTALL && action_true(action, 0, IS_PRIMARY);
         proof->has_waited |= *wait != '\0';
         proof->busy_ms = *wait != '\0' && strcmp(wait, "CheckpointerMain") != 0 ? now_ms : proof->busy_ms;
-        if (errand->error[0] != '\0' || !action_true(action, 0, HAS_ERRAND)) {
+        const bool has_failed = errand->error[0] != '\0' || !action_true(action, 0, HAS_ERRAND);
+        /* The look may have ended the very commit that it saw, so that comes first. */
+        if (action_true(action, 0, IS_PROVEN) ||
+            (!has_failed && action->server->errand_is_checkpoint && !errand->is_busy)) {
+            errand_close(errand);
+            action_return(action);
+        } else if (has_failed) {
             const char *error = PHRASE("%s", errand->error[0] != '\0' ? errand->error : until);
             errand_close(errand);
             action_fail(action, ERR_REJECTED, "%s", error);
-        } else if (action_true(action, 0, IS_PROVEN) ||
-                   (action->server->errand_is_checkpoint && !errand->is_busy)) {
-            errand_close(errand);
-            action_return(action);
         } else if (now_ms - proof->begun_ms > 2 * QUICK_MS && is_in_the_way(action)) {
             action_fail(action, ERR_TIMEOUT, "%s", until);
         } else {
