@@ -27,6 +27,7 @@ def fixture_make():
 
 def make_dirty(server, kind="", pages=PAGES):
     """Only the shutdown checkpoint writes the pages of an UNLOGGED table."""
+    server.sql("CHECKPOINT")
     server.sql(f"CREATE {kind} TABLE dirty (filler text) WITH (fillfactor = 10);"
                "ALTER TABLE dirty ALTER filler SET STORAGE plain;"
                f"INSERT INTO dirty SELECT repeat('x', 450) FROM generate_series(1, {pages})")
@@ -176,7 +177,6 @@ def test_a_crash_recovery_outlasts_the_timeout_of_the_agents(make, slow):
 def test_a_host_that_stops_its_primary_waits_for_the_checkpoint(lab):
     site = Installation(lab)
     old = site.wait_healthy(can_fail_over=True)
-    old.sql("CHECKPOINT")
     make_dirty(old)
     began = time.monotonic()
     with taking(85, old):
