@@ -166,12 +166,14 @@ static bool check_tablespaces(struct job *job, struct primary *primary, struct d
     return is_same;
 }
 
-/* A host that joins keeps the backup's epoch (copy_find_flaw()), which a promotion has ended. */
+/* A host that joins keeps the backup's epoch (copy_find_flaw()), which a promotion has ended. After a restore of the
+ * cluster, no stamp from an earlier timeline counts (R10). */
 static bool choose_backup(struct job *job, struct primary *primary, struct delta *delta,
                           struct search *search)
 {
     const struct supply supply = {job, primary, {.segment_bytes = search->catalog.segment_bytes}};
     const struct backup *backup = NULL;
+    const bool needs_last_timeline = job->is_joining || json_count_at(job->arguments, "restored_epoch") != 0;
     primary_identify(job, primary);
     catalog_read_history(&search->catalog, primary->position.timeline, supply_lineage(&supply).history);
     for (const struct backup *it = search->catalog.backups;
@@ -179,13 +181,13 @@ static bool choose_backup(struct job *job, struct primary *primary, struct delta
         if (search->catalog.system_identifier == primary->system_identifier &&
             search->catalog.version == job->version && catalog_is_in_history(&search->catalog, it) &&
             it->first.lsn < primary->position.lsn &&
-            (!job->is_joining || it->first.timeline == primary->position.timeline)) {
+            (!needs_last_timeline || it->first.timeline == primary->position.timeline)) {
             backup = it;
         }
     }
     if (backup == NULL) {
         return REJECT(delta, "the repository has no backup %s",
-                      job->is_joining ? "since the last promotion" : "from the primary's history");
+                      needs_last_timeline ? "since the last promotion" : "from the primary's history");
     }
     (void)memcpy(delta->label, backup->label, LABEL_SIZE);
     delta->estimate.data_bytes = backup->size_bytes;
