@@ -78,10 +78,10 @@ class Toll:
 
     def __str__(self):
         clones = ", ".join(f"{name} {count}" for name, count in sorted(self.clones.items())) or "none"
+        moves = ", ".join(each["kind"] + " rolled back" * each["rolled_back"] for each in self.outcome.recoveries)
         return (f"healed after {self.seconds:.0f} s; longest gap: {self.outcome.describe_gaps()}; "
                 f"{self.unprotected_s:.0f} s without protection; clones: {clones}; "
-                f"{', '.join(each['kind'] for each in self.outcome.recoveries) or 'same primary'}; "
-                f"{self.wal_rate / MB:.1f} MB of WAL a second")
+                f"{moves or 'same primary'}; {self.wal_rate / MB:.1f} MB of WAL a second")
 
 
 class HeavyMachine(MachineWithDisk):
