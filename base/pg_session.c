@@ -443,12 +443,20 @@ static void on_answered(struct pg_session *session)
     }
 }
 
-/* Sends hot standby feedback without an xmin, and discards the WAL that is on its way. False: more is to come. */
-static bool end_streaming(PGconn *conn, ExecStatusType status)
+/* Once the query has taken what it wants, sends hot standby feedback without an xmin, and discards the WAL that is on its way.
+ * False: more is to come. */
+static bool end_streaming(PGconn *conn, struct pg_query *query, ExecStatusType status)
 {
     static const char feedback[25] = "h";
     char *data;
     int length;
+    while (query->take_copy != NULL && (length = PQgetCopyData(conn, &data, true)) >= 0) {
+        if (length == 0) {
+            return false;
+        }
+        query->take_copy = query->take_copy(query, (unsigned char *)data, (size_t)length) ? query->take_copy : NULL;
+        PQfreemem(data);
+    }
     if (status == PGRES_COPY_BOTH &&
         (PQputCopyData(conn, feedback, sizeof feedback) != 1 || PQputCopyEnd(conn, NULL) != 1)) {
         return false;
@@ -473,7 +481,7 @@ static void advance_queries(struct pg_session *session, int events)
         }
         if ((status == PGRES_COPY_BOTH || status == PGRES_COPY_OUT) &&
             starts_with(session->queries->sql, "START_REPLICATION ") && !broken) {
-            if (!end_streaming(session->conn, status)) {
+            if (!end_streaming(session->conn, session->queries, status)) {
                 break;
             }
         } else if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH) {
@@ -610,6 +618,12 @@ void pg_query_keep_others(struct pg_query *query, PGresult **ret_results, unsign
 {
     query->others = ret_results;
     query->n_others = n;
+}
+
+void pg_query_take_copy(struct pg_query *query,
+                        bool (*take)(struct pg_query *query, const unsigned char *message, size_t length))
+{
+    query->take_copy = take;
 }
 
 void pg_session_close(struct pg_session *session)

@@ -54,6 +54,7 @@ struct pg_query {
     uint64_t deadline_ms;
     PGresult **others;
     unsigned n_others; /* Still to come. */
+    bool (*take_copy)(struct pg_query *query, const unsigned char *message, size_t length);
     void (*cb)(struct pg_query *query, const struct error *err);
 };
 typedef void (*pg_query_cb)(struct pg_query *query, const struct error *err);
@@ -66,13 +67,17 @@ typedef void (*pg_query_cb)(struct pg_query *query, const struct error *err);
  *   ERR_TIMEOUT, ERR_CLOSED, ERR_UNREACHABLE   the session ended: the outcome is unknown
  *   ERR_INVALID        it was a COPY, which this client does not speak; the session ended
  *   ERR_CANCELED       the session ended before this was sent, or its owner closed it
- * START_REPLICATION with a physical slot only clears that slot's xmin, and ends. */
+ * A physical START_REPLICATION only clears the xmin of its slot, if it has one, and ends. */
 int pg_session_query(struct pg_session *session, struct pg_query *query, const char *sql,
                      uint64_t deadline_ms, pg_query_cb cb);
 
 /* For a query of 1 + @n statements that was just queued: only the first one's result or error goes to the callback.
  * The results of the others go to @ret_results, for the caller to free; an error leaves the rest untouched. */
 void pg_query_keep_others(struct pg_query *query, PGresult **ret_results, unsigned n);
+
+/* For a START_REPLICATION that was just queued: it first passes each message to @take, until that returns false. */
+void pg_query_take_copy(struct pg_query *query,
+                        bool (*take)(struct pg_query *query, const unsigned char *message, size_t length));
 
 /* What is pending is called back with ERR_CANCELED, later; @on_end is not called any more. Never waits, and
  * cancels nothing at the server. The session is gone for the caller and frees itself. */
