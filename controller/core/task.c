@@ -89,8 +89,10 @@ static struct command *start(struct core *core, struct commands *out, unsigned n
     if (task->key != key && (kind != COMMAND_HOOKS || task->state != TASK_RUNNING)) {
         task_reset(task);
     }
-    bool due = task->state == TASK_IDLE ||
-               (task->state == TASK_FAILED && core->now_ms - task->ended_ms >= pause_ms(task));
+    /* One that ran out of time has waited already, and its work may end at any moment. Its caller must see the failure. */
+    const uint64_t paused_ms = core->now_ms - (task->code == ERR_TIMEOUT ? task->started_ms : task->ended_ms);
+    bool due = task->state == TASK_IDLE || (task->state == TASK_FAILED && paused_ms >= pause_ms(task) &&
+                                            core->now_ms - task->ended_ms >= RETRY_FIRST_MS);
     if (!due || out->n == COMMANDS_MAX) {
         return NULL;
     }
