@@ -18,6 +18,7 @@ struct standby {
     uint64_t now_ms;
     struct observation seen;
     struct replay_meter meter;
+    struct replay_outlook replay;
     struct judge judge;
     const char *failure;
     struct fitness fitness;
@@ -43,7 +44,8 @@ static void pass(struct standby *it, uint64_t ms, uint64_t receive_rate, uint64_
         *replayed = *replayed < it->seen.receive_lsn ? *replayed : it->seen.receive_lsn;
         (void)snprintf(it->seen.replay_wait, sizeof it->seen.replay_wait, "%s", wait);
         it->seen.replay_paused = strcmp(wait, "RecoveryPause") == 0;
-        replay_measure(&it->meter, &it->seen, it->now_ms, &evidence.replay);
+        replay_measure(&it->meter, &it->seen, it->now_ms, &it->replay);
+        evidence.replay = it->replay;
         judge_standby(&it->judge, &evidence, it->now_ms, &it->fitness);
         it->n_turns += it->fitness.is_impaired != was_impaired;
     }
@@ -59,6 +61,18 @@ static void test_replay_time_is_the_backlog_at_the_measured_speed(void **state)
     assert_string_equal(it.fitness.obstacle, "it needs about 100 s to replay 101MB of WAL");
     assert_true(it.fitness.is_impaired);
     assert_false(it.fitness.cannot_freeze);
+}
+
+static void test_answer_that_was_overtaken_does_not_hide_the_backlog(void **state)
+{
+    (void)state;
+    struct standby it = {0};
+    pass(&it, 1000, 106 * MB, MB, "");
+    pass(&it, 5000, 100, MB, "");
+    it.seen.position.lsn -= 100;
+    pass(&it, PROBE_MS, 0, 0, "");
+    assert_true(it.fitness.is_replaying);
+    assert_in_range(it.fitness.replay_ms, 99000, 101000);
 }
 
 static void test_brief_lag_and_steady_load_impair_nothing(void **state)
@@ -165,6 +179,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replay_time_is_the_backlog_at_the_measured_speed),
+        cmocka_unit_test(test_answer_that_was_overtaken_does_not_hide_the_backlog),
         cmocka_unit_test(test_brief_lag_and_steady_load_impair_nothing),
         cmocka_unit_test(test_part_of_a_record_is_no_backlog),
         cmocka_unit_test(test_process_that_was_stopped_while_idle_is_found),

@@ -74,13 +74,19 @@ void replay_measure(struct replay_meter *meter, const struct observation *seen, 
                     struct replay_outlook *ret_outlook)
 {
     const struct replay_sample now = {at_ms, seen->receive_lsn, seen->position.lsn}, *first = meter->samples;
+    const struct replay_sample *last = meter->n > 0 ? &meter->samples[meter->n - 1] : NULL;
+    const bool went_back = last != NULL && now.replayed < last->replayed;
+    /* The answers to different controllers may overtake each other. */
+    if (at_ms <= meter->seen_ms || (went_back && now.received > now.replayed && at_ms < last->at_ms + BEHIND_MS)) {
+        return;
+    }
+    meter->seen_ms = at_ms;
     *ret_outlook = (struct replay_outlook){.state = REPLAY_KEEPS_UP};
     if (now.received <= now.replayed && strcmp(seen->replay_wait, "RestoreCommand") != 0) {
         meter->n = 0;
         return;
     }
-    if (awaits_rest_of_record(meter, seen) ||
-        (meter->n > 0 && now.replayed < meter->samples[meter->n - 1].replayed)) {
+    if (awaits_rest_of_record(meter, seen) || went_back) {
         meter->n = 0;
     }
     keep(meter, &now);

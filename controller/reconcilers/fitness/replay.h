@@ -1,4 +1,4 @@
-/* How long a standby would need to replay the WAL that it has received, which is what a freeze waits for (R3). Pure. */
+/* How long a standby would need to replay the WAL that it has received, which its promotion waits for. Pure. */
 #ifndef FITNESS_REPLAY_H
 #define FITNESS_REPLAY_H
 
@@ -12,6 +12,7 @@ struct replay_sample {
 
 /* All zero when empty. */
 struct replay_meter {
+    uint64_t seen_ms; /* Of the last answer. */
     unsigned n;
     struct replay_sample samples[REPLAY_SAMPLES]; /* Oldest first. Replay has been busy since the first. */
     uint64_t moved_ms;                            /* When replay was last seen to advance, or to be idle. */
@@ -32,7 +33,7 @@ struct replay_outlook {
     char obstacle[TEXT_SIZE]; /* Empty if it keeps up. */
 };
 
-/* Takes in an answer that the standby gave at @at_ms. Answers come in the order of their times. */
+/* Takes in an answer that the standby gave at @at_ms. One that is not newer than the last changes nothing. */
 void replay_measure(struct replay_meter *meter, const struct observation *seen, uint64_t at_ms,
                     struct replay_outlook *ret_outlook);
 
