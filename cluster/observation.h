@@ -43,6 +43,8 @@ enum obstacle_kind { OBSTACLE_MAP(X) OBSTACLE_NR };
 #undef X
 extern const char *const obstacle_names[];
 
+#define SENDER_REPLIED_SQL "(date_part('epoch', reply_time) * 1000)::bigint"
+
 /* A row of the node's pg_stat_replication. */
 struct sender {
     char name[64]; /* application_name */
@@ -52,6 +54,7 @@ struct sender {
     uint32_t sync_priority; /* 0: not in the list this walsender knows. */
     uint64_t flush_lsn;
     uint64_t replay_lsn;
+    uint64_t replied_ms; /* reply_time, by the standby's clock. 0: none yet, or a controller before 0.5.0. */
 };
 
 /* What one controller saw of one node, sent to all controllers outside the log. */

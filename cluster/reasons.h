@@ -78,6 +78,7 @@
 #define REASON_REPAIR_NEEDED         "repair_needed"
 #define REASON_REPAIR_RETRYING       "repair_retrying"
 #define REASON_REPAIR_FAILED         "repair_failed"
+#define REASON_AWAITING_REPLAY       "awaiting_replay"
 #define REASON_FAILOVER_PENDING      "failover_pending"
 #define REASON_COMMITS_WAITING       "commits_waiting"
 #define REASON_REPLICATION_DEGRADED  "replication_degraded"

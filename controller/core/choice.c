@@ -207,7 +207,7 @@ uint32_t core_switchover_candidate(const struct core *core, nodeset excluded)
 static uint32_t count_safe_slots(const struct core *core, uint32_t node, uint32_t best)
 {
     uint32_t count = count_ready_slots(core, node);
-    return count > 0 && (choice_holds_acknowledged(&core->record, node, NULL) ||
+    return count > 0 && (best == NO_NODE || choice_holds_acknowledged(&core->record, node, NULL) ||
                          choice_is_close_behind(&core->record, node, best) || MUTANT("r5-slots-first"))
                ? count
                : 0;
@@ -215,13 +215,14 @@ static uint32_t count_safe_slots(const struct core *core, uint32_t node, uint32_
 
 static bool counts_as_best(const struct record *record, uint32_t node, uint32_t best)
 {
-    return record_compare(record, record->nodes[node].frozen, record->nodes[best].frozen) == 0 ||
+    return best == NO_NODE ||
+           record_compare(record, record->nodes[node].frozen, record->nodes[best].frozen) == 0 ||
            choice_is_close_behind(record, node, best);
 }
 
 /* Whom an operator asked for comes first. Then those who were not tried in this recovery, or longest ago: what
  * kept one from becoming the primary may last. Then those that stay up, are fit, have standbys in other sites, and have
- * not just failed. A switchover whose target begins to stop takes another standby. */
+ * not just failed. A switchover whose target begins to stop takes another standby. With @best NO_NODE, positions do not count. */
 static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, uint32_t best)
 {
     const struct record *record = &core->record;
@@ -261,6 +262,11 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     }
     return rank(core, node, counts_as_best(record, node, best)) >
            rank(core, to, counts_as_best(record, to, best));
+}
+
+bool choice_outranks(const struct core *core, uint32_t node, uint32_t other)
+{
+    return is_preferred(core, node, other, NO_NODE);
 }
 
 uint32_t choice_find_best(const struct core *core, nodeset ready)

@@ -55,7 +55,8 @@ struct command {
     struct rule rule;         /* INSTALL, PROVE, RELEASE */
     enum hook_event hook;
     bool was_empty; /* INSTALL: the list before was empty, so a CHECKPOINT must prove the change (R2). */
-    bool may_skip;  /* CHECKPOINT: the cluster can do without this node while it runs crash recovery. */
+    /* CHECKPOINT: the cluster can do without this node while it runs crash recovery. FREEZE: it need not end its replay. */
+    bool may_skip;
     uint64_t deadline_ms;       /* How long it may take. */
     int code;                   /* REPLY: enum error_code */
     char text[TEXT_SIZE];       /* REPLY; HOOKS: what happened last, in a sentence. */
@@ -197,7 +198,7 @@ struct result {
     struct survey survey;                                /* SURVEY */
     char text[TEXT_SIZE];                                /* Why it failed. */
     struct kept_problem problem;                         /* The parts of that text, if it has a code. */
-    uint64_t unwritten_bytes; /* CHECKPOINT: it was skipped, with about so much to write. */
+    uint64_t unwritten_bytes; /* After may_skip: about so much was left to write, or to replay. */
 };
 
 /* The reason code of a @result that has failed. */
@@ -211,7 +212,8 @@ struct fitness {
     bool is_impaired;         /* Commits should not depend on it. Outlasts the obstacle, so that the set does not flap. */
     bool cannot_freeze;       /* A freeze would fail, or not end. */
     bool cannot_lead;         /* It would not work as a primary. */
-    uint64_t replay_ms;       /* How long a freeze would wait for its replay. */
+    bool is_replaying;        /* It has a backlog, and nothing holds its replay up. */
+    uint64_t replay_ms;       /* How long it would need to replay all its WAL. */
     char obstacle[TEXT_SIZE]; /* What is in the way of a freeze now: "its replay is paused". */
 };
 
@@ -367,6 +369,7 @@ struct core {
     nodeset attached;           /* Who streamed from the acting primary when it last answered, */
     nodeset cascaded;           /* and which of those through another standby. */
     nodeset keeping_up;         /* Who had flushed all WAL then, or more than in the answer before. */
+    nodeset unheard;            /* Who had missed a reply then. */
     nodeset streaming;          /* Who streams, as far as that is known at this moment. */
     nodeset serving;            /* Those, and the ones that keep their readers between two upstreams. */
     nodeset stopping;           /* As in EVENT_STOPPING. */
@@ -377,8 +380,8 @@ struct core {
     struct lag byte_lags[NODES_MAX], time_lags[NODES_MAX];
     uint64_t gone_since_ms[NODES_MAX]; /* Not streaming from the acting primary; 0: it is. */
     uint64_t flushed_lsn[NODES_MAX];   /* As the acting primary last showed it. */
-    uint64_t
-        deserted_ms[NODES_MAX]; /* Since then it has flushed nothing, and had left its walsender; 0: no. */
+    uint64_t replies[NODES_MAX];       /* Of its walsenders there: the sum of sender.replied_ms; 0: unknown. */
+    uint64_t replied_ms[NODES_MAX];    /* When that answer was last seen to show a sign of life. */
     uint64_t reached_ms[NODES_MAX];    /* Its last answer to a controller that called it up. */
     uint64_t appeared_ms[NODES_MAX];   /* The first such answer that this core learned of; 0: none. */
     uint64_t hung_since_ms[NODES_MAX]; /* A majority calls it hung; 0: it does not. */

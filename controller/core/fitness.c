@@ -55,16 +55,16 @@ nodeset fitness_unfit(const struct core *core)
     return unfit;
 }
 
-/* Of @nodes, which is not empty. */
-static uint32_t find_slowest(const struct core *core, nodeset nodes)
+uint32_t fitness_quickest_candidate(const struct core *core)
 {
-    uint32_t slowest = (uint32_t)__builtin_ctz(nodes);
-    for (uint32_t i = slowest + 1; i < core->n_slots; i++) {
-        if ((nodes & NODE_BIT(i)) != 0 && fitness_freeze_ms(core, i) > fitness_freeze_ms(core, slowest)) {
-            slowest = i;
+    uint32_t quickest = NO_NODE;
+    for (nodeset left = core_candidates(core); left != 0; left &= left - 1) {
+        const uint32_t i = (uint32_t)__builtin_ctz(left);
+        if (quickest == NO_NODE || fitness_freeze_ms(core, i) < fitness_freeze_ms(core, quickest)) {
+            quickest = i;
         }
     }
-    return slowest;
+    return quickest;
 }
 
 static bool are_enough(const struct core *core, nodeset standbys)
@@ -88,17 +88,17 @@ nodeset fitness_drop_impaired(const struct core *core, nodeset eligible)
 
 uint32_t core_slowest_needed(const struct core *core)
 {
-    for (nodeset left = view_standbys(core) & ~NODE_BIT(core->record.primary); left != 0;) {
-        const uint32_t slowest = find_slowest(core, left);
-        if (fitness_freeze_ms(core, slowest) == 0) {
-            break;
-        }
-        left &= ~NODE_BIT(slowest);
-        if (move_is_barred(core, left, NULL)) {
-            return slowest;
+    nodeset left = view_standbys(core) & ~NODE_BIT(core->record.primary);
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        if ((left & NODE_BIT(i)) != 0 && core->fitness[i].cannot_freeze) {
+            left &= ~NODE_BIT(i);
+            if (move_is_barred(core, left, NULL)) {
+                return i;
+            }
         }
     }
-    return NO_NODE;
+    const uint32_t quickest = fitness_quickest_candidate(core);
+    return quickest != NO_NODE && core->fitness[quickest].replay_ms > 0 ? quickest : NO_NODE;
 }
 
 bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t asked_ms,
@@ -106,12 +106,9 @@ bool fitness_bars_switchover(const struct core *core, uint32_t target, uint64_t 
 {
     /* The other half is for stopping the primary, and for a rollback. */
     const uint64_t limit_ms = (asked_ms != 0 ? asked_ms : core->record.settings.switchover_deadline_ms) / 2;
-    const uint32_t slowest = core->fitness[target].replay_ms > limit_ms ? target : core_slowest_needed(core);
-    if (slowest == NO_NODE || core->fitness[slowest].replay_ms <= limit_ms) {
-        return false;
-    }
-    return because(ret_why, .code = REASON_STANDBY_IMPAIRED, .subject = view_name(core, slowest),
-                   .message = PHRASE("the switchover needs %s, but %.130s", view_name(core, slowest),
-                                     core->fitness[slowest].obstacle),
+    return core->fitness[target].replay_ms > limit_ms &&
+           because(ret_why, .code = REASON_STANDBY_IMPAIRED, .subject = view_name(core, target),
+                   .message = PHRASE("the switchover needs %s, but %.130s", view_name(core, target),
+                                     core->fitness[target].obstacle),
                    .hint = "Wait, or raise --deadline.");
 }

@@ -102,8 +102,7 @@ nodeset view_streaming(const struct core *core);
 void view_note_senders(struct core *core);
 bool view_is_streaming(const struct core *core, uint32_t node);
 
-/* The streaming standbys, less those that have stopped flushing the primary's WAL and are not known to hear from it. The
- * walsender of such a one stays until wal_sender_timeout. */
+/* The streaming standbys, less those that have stopped flushing the primary's WAL and are not known to hear from it. */
 nodeset view_acknowledging(const struct core *core);
 
 /* Is it a member of the specification? Asked for all slots by nearly every row, with every event. */
@@ -145,8 +144,11 @@ bool view_has_enough(const struct core *core, uint32_t primary, nodeset standbys
 
 void fitness_note(struct core *core, nodeset nodes, const struct fitness *fitness);
 
-/* How long its freeze would take, beyond the usual; UINT64_MAX: it would not succeed. */
+/* How long it would need to be frozen and to replay its WAL, beyond the usual; UINT64_MAX: it would not succeed. */
 uint64_t fitness_freeze_ms(const struct core *core, uint32_t node);
+
+/* The candidate that would first have replayed its WAL; NO_NODE: there is no candidate. */
+uint32_t fitness_quickest_candidate(const struct core *core);
 
 /* The standbys that commits should not depend on. */
 nodeset fitness_impaired(const struct core *core);
@@ -293,6 +295,9 @@ uint32_t choice_find_best(const struct core *core, nodeset ready);
 
 /* Who is to be promoted, if need be after it has fetched what @best has more; NO_NODE: nobody may be. */
 uint32_t choice_find_candidate(const struct core *core, nodeset ready, uint32_t best);
+
+/* Is @node preferred to @other for another reason than its position? */
+bool choice_outranks(const struct core *core, uint32_t node, uint32_t other);
 
 /* Who would become the primary now, apart from @excluded, if @followers were left to follow it; NO_NODE: nobody could. */
 uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodeset followers);

@@ -28,7 +28,7 @@ static bool is_restored(const struct core *core, uint32_t node)
 }
 
 /* Every standby that may answer, members of a rule or not: the best position counts, and who is frozen here
- * needs no rewind later. A freeze replays all WAL, so a delayed standby that no rule needs is treated as unreachable. */
+ * needs no rewind later. A freeze ends every delay of replay, so a delayed standby that no rule needs is treated as unreachable. */
 static bool freeze_standbys(struct core *core, struct commands *out)
 {
     const struct recovery *recovery = recovery_of(core);
@@ -48,6 +48,9 @@ static bool freeze_standbys(struct core *core, struct commands *out)
         }
         struct command *command;
         const struct task *task = task_run(core, out, COMMAND_FREEZE, i, recovery->epoch, &command);
+        if (command != NULL) {
+            command->may_skip = !MUTANT("r5-slowest-awaited");
+        }
         if (task->state != TASK_DONE && !MUTANT("r3-asked-is-frozen")) {
             continue;
         }

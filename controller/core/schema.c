@@ -333,7 +333,8 @@ static const struct field sender_fields[] = {
     FIELD_TEXT(struct sender, name),         FIELD_TEXT(struct sender, address),
     FIELD_U32(struct sender, pid),           FIELD_BOOL(struct sender, streaming),
     FIELD_U32(struct sender, sync_priority), FIELD_LSN(struct sender, flush_lsn),
-    FIELD_LSN(struct sender, replay_lsn),    FIELD_END,
+    FIELD_LSN(struct sender, replay_lsn),    FIELD_U64(struct sender, replied_ms),
+    FIELD_END,
 };
 const struct schema sender_schema = SCHEMA("sender", struct sender, sender_fields);
 
@@ -380,7 +381,8 @@ const struct schema observation_schema = SCHEMA("observation", struct observatio
 static const struct field fitness_fields[] = {
     FIELD_BOOL(struct fitness, is_impaired), FIELD_BOOL(struct fitness, cannot_freeze),
     FIELD_BOOL(struct fitness, cannot_lead), FIELD_U64(struct fitness, replay_ms),
-    FIELD_TEXT(struct fitness, obstacle),    FIELD_END,
+    FIELD_TEXT(struct fitness, obstacle),    FIELD_BOOL(struct fitness, is_replaying),
+    FIELD_END,
 };
 const struct schema fitness_schema = SCHEMA("fitness", struct fitness, fitness_fields);
 

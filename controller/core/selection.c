@@ -1,6 +1,7 @@
 #include <stdio.h>
 
 #include "controller/core/recovery.h"
+#include "controller/core/status.h"
 
 /* Rows 335 – 340: select the next primary (R5, R6). Who qualifies is decided in choice.c. */
 
@@ -13,12 +14,68 @@ enum {
     LOCAL_FETCH_MS = 5000,
 };
 
+/* --- A standby may be frozen before it has replayed its WAL (R4). Only the candidate has to replay. */
+
+static nodeset find_replaying(const struct core *core)
+{
+    nodeset replaying = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const struct node *node = &core->record.nodes[i];
+        const struct task *freeze = &core->tasks[COMMAND_FREEZE][i];
+        const struct seen *seen = node->frozen_epoch == core->record.recovery.epoch ? view_latest(core, i) : NULL;
+        const bool has_replayed = freeze->state == TASK_DONE && freeze->unwritten_bytes == 0;
+        if (seen != NULL && !has_replayed && seen->observation.position.lsn < node->frozen.lsn &&
+            !MUTANT("r5-replay-ignored")) {
+            replaying |= NODE_BIT(i);
+        }
+    }
+    return replaying;
+}
+
+/* Freezes @nodes again. That removes what blocks their replay, and ends with it. The reason is about @named. */
+static bool await_replay(struct core *core, struct commands *out, nodeset nodes, uint32_t named)
+{
+    struct command *command;
+    for (nodeset left = nodes; left != 0; left &= left - 1) {
+        (void)task_run(core, out, COMMAND_FREEZE, (uint32_t)__builtin_ctz(left),
+                       1ULL << 32 | core->record.recovery.epoch, &command);
+    }
+    const struct task *task = &core->tasks[COMMAND_FREEZE][named];
+    const char *obstacle = task->failures > 0 && task->code != ERR_TIMEOUT ? task->text : core->fitness[named].obstacle;
+    return wait_because(core, .code = REASON_AWAITING_REPLAY, .subject = view_name(core, named),
+                        .message = PHRASE("%s has to replay its WAL before it is promoted%s%.170s",
+                                          view_name(core, named), colon_before(obstacle), obstacle),
+                        .hint = "Wait. If replay makes no progress, read its PostgreSQL log.");
+}
+
+/* Should clients wait for the replay of @node, although @other could be promoted now? */
+static bool is_worth_waiting(const struct core *core, uint32_t node, uint32_t other)
+{
+    const struct fitness *fitness = &core->fitness[node];
+    const struct task *task = &core->tasks[COMMAND_FREEZE][node];
+    const bool advances = !fitness->cannot_freeze && (task->failures == 0 || task->code == ERR_TIMEOUT);
+    if (node == core->record.recovery.wanted) {
+        return advances || recovery_is_planned(core);
+    }
+    if (core->fitness[other].cannot_lead && !fitness->cannot_lead) {
+        return advances;
+    }
+    return core->now_ms - core->epoch_since_ms + fitness->replay_ms < FREEZE_QUICK_MS &&
+           choice_outranks(core, node, other);
+}
+
+/* --- The choice */
+
 /* @serving: what @candidate shows, if it is out of recovery. */
 static bool choose(struct core *core, struct commands *out, uint32_t candidate,
                    const struct observation *serving)
 {
+    const nodeset replaying = find_replaying(core);
+    if (serving == NULL && (replaying & NODE_BIT(candidate)) != 0) {
+        return await_replay(core, out, NODE_BIT(candidate), candidate);
+    }
     nodeset names = 0;
-    /* Who is frozen can follow at once. Others join in when they stream, after their files were mended if need be:
+    /* Who is frozen and has replayed can follow at once. Others join in when they stream, after their files were mended if need be:
      * earlier candidates, too (R10), and who was to fetch something and is no longer where it was frozen. */
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct node *node = &core->record.nodes[i];
@@ -27,7 +84,7 @@ static bool choose(struct core *core, struct commands *out, uint32_t candidate,
                          (forward->state != TASK_IDLE && forward->key == core->record.recovery.epoch);
         bool can_follow =
             node->frozen_epoch == core->record.recovery.epoch && node->promoted_epoch == 0 && !has_moved;
-        names |= i != candidate && can_follow && view_may_acknowledge(core, i) ? NODE_BIT(i) : 0;
+        names |= i != candidate && can_follow && view_may_acknowledge(core, i) ? NODE_BIT(i) & ~replaying : 0;
     }
     names &= MUTANT("r13-candidate-lists-local") ? names : record_sync_pool(&core->record, candidate);
     struct entry *entry;
@@ -130,7 +187,8 @@ static bool fetch_rest(struct core *core, struct commands *out, uint32_t candida
     struct command *command;
     const struct task *task =
         task_run(core, out, COMMAND_FORWARD, candidate, core->record.recovery.epoch, &command);
-    bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted;
+    bool may_choose_best = view_may_lead(core, best) && candidate != core->record.recovery.wanted &&
+                           (find_replaying(core) & NODE_BIT(best)) == 0;
     if (command != NULL) {
         command->upstream = best;
         command->position = core->record.nodes[best].frozen;
@@ -270,6 +328,19 @@ static bool choose_best_heard(struct core *core, struct commands *out)
                           .hint = PHRASE("Start %s. If that is impossible, run \"pgregent failover %s "
                                          "--accept-data-loss\" without --to.",
                                          view_name(core, wanted), core->cluster)));
+    }
+    const nodeset replaying = find_replaying(core) & ready;
+    if ((replaying & NODE_BIT(candidate)) != 0) {
+        const uint32_t other = choice_find_candidate(core, ready & ~replaying, best);
+        if (other == NO_NODE && candidate != wanted) {
+            const uint32_t quickest = fitness_quickest_candidate(core);
+            const bool is_among = quickest != NO_NODE && (replaying & NODE_BIT(quickest)) != 0;
+            return await_replay(core, out, replaying, is_among ? quickest : candidate);
+        }
+        if (other == NO_NODE || is_worth_waiting(core, candidate, other)) {
+            return await_replay(core, out, replaying, candidate);
+        }
+        candidate = other;
     }
     bool is_behind =
         record_compare(record, record->nodes[candidate].frozen, record->nodes[best].frozen) == -1;

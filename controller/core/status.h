@@ -45,7 +45,11 @@ bool core_has_left(const struct core *core, uint32_t node);
 /* Does the standby @node lack data that another node has? It is then not promoted, and gets no readers. */
 bool core_lacks_data(const struct core *core, uint32_t node);
 
-/* The standby whose freeze a failover would have to wait for longest; NO_NODE: it needs only quick ones. */
+/* The primary's WAL sender for @node, if that has not replied for so long that it no longer counts as streaming. */
+const struct sender *core_silent_sender(const struct core *core, uint32_t node);
+
+/* The standby that a failover would wait for: one that it needs and cannot freeze, or else the quickest candidate, if
+ * that has a backlog. NO_NODE: none. */
 uint32_t core_slowest_needed(const struct core *core);
 
 /* What commits would do after a loss. */

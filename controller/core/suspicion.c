@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "controller/core/internal.h"
+#include "controller/core/status.h"
 
 /* When the primary is given up (R12), and why not: a failover begins only where it can end without a loss. What
  * bars one is known beforehand, so that `status` can say it before anything happens. */
@@ -142,11 +143,30 @@ static void forget_veto(struct core *core, enum cause cause)
     }
 }
 
+/* PostgreSQL starts a WAL receiver only when replay has caught up, so a freeze would leave a standby without WAL for as long
+ * as its backlog lasts. No candidate is ready before that anyway, and a primary that returns meanwhile just goes on. The
+ * standbys hear nothing from it, so their backlogs only shrink. Returns the quickest; NO_NODE: there is no such reason. */
+static uint32_t find_awaited_replay(const struct core *core)
+{
+    const uint32_t quickest = fitness_quickest_candidate(core);
+    if (quickest == NO_NODE || !core->fitness[quickest].is_replaying ||
+        core->fitness[quickest].replay_ms <= FREEZE_QUICK_MS ||
+        view_verdict(core, core->record.primary) != VERDICT_DOWN || MUTANT("r12-backlog-detached")) {
+        return NO_NODE;
+    }
+    for (nodeset left = core_candidates(core); left != 0; left &= left - 1) {
+        if (view_latest(core, (uint32_t)__builtin_ctz(left))->observation.receiver_streaming) {
+            return quickest;
+        }
+    }
+    return NO_NODE;
+}
+
 bool suspicion_keeps_primary(const struct core *core)
 {
     const struct task *veto = &core->hooks[HOOK_VETO];
     return (veto->key == veto_key(core, CAUSE_DEAD) && veto->failures > 0) || cooldown_extra_ms(core) > 0 ||
-           cooldown_awaits_boot(core) ||
+           cooldown_awaits_boot(core) || find_awaited_replay(core) != NO_NODE ||
            failover_is_barred(core, view_standbys(core) & ~NODE_BIT(core->record.primary), NULL);
 }
 
@@ -174,6 +194,14 @@ static bool may_begin(struct core *core, struct commands *out, enum cause cause)
     }
     if (cooldown_delays_failover(core, &why)) {
         return reason_wait(core, problem_borrow(&why));
+    }
+    const uint32_t awaited = find_awaited_replay(core);
+    if (awaited != NO_NODE) {
+        const char *primary = view_name(core, record->primary);
+        return wait_because(core, .code = REASON_AWAITING_REPLAY, .subject = view_name(core, awaited),
+                            .message = PHRASE("%s is down, and the failover waits for %s: %.150s", primary,
+                                              view_name(core, awaited), core->fitness[awaited].obstacle),
+                            .hint = PHRASE("Wait, or bring %s back. No standby can be promoted sooner.", primary));
     }
     const struct task *veto = task_hooks(core, out, HOOK_VETO, veto_key(core, cause));
     if (veto->state != TASK_DONE && veto->failures > 0) {

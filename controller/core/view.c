@@ -232,7 +232,7 @@ nodeset view_acknowledging(const struct core *core)
     nodeset set = core->streaming & core->keeping_up;
     for (nodeset left = core->streaming & ~set; left != 0; left &= left - 1) {
         const uint32_t i = (uint32_t)__builtin_ctz(left);
-        set |= core->deserted_ms[i] == 0 && hears_upstream(core, i) ? NODE_BIT(i) : 0;
+        set |= (core->unheard & NODE_BIT(i)) == 0 && hears_upstream(core, i) ? NODE_BIT(i) : 0;
     }
     return set;
 }
@@ -246,19 +246,23 @@ static void note_flush(struct core *core, uint32_t node, uint64_t flush_lsn, uin
     core->flushed_lsn[node] = flush_lsn;
 }
 
-/* A walsender that hangs never reaches its timeout, and holds the slot. Each attempt of its standby looks like streaming for
- * a moment, so only flushed WAL shows that it is back. */
-static void drop_deserted(struct core *core)
+/* A walsender outlives a lost standby by wal_sender_timeout, which is long for the sake of standbys with a backlog. One that
+ * hangs never ends. But a standby replies every second, unless it is delayed or has a backlog and nothing to flush. */
+static void drop_silent(struct core *core, const struct seen *primary, const uint64_t *replies, nodeset resting)
 {
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        if ((core->attached & ~core->keeping_up & NODE_BIT(i)) == 0) {
-            core->deserted_ms[i] = 0;
-        } else if (core->deserted_ms[i] == 0) {
-            core->deserted_ms[i] =
-                view_is_heard(core, i) && !core->seen[i].observation.receiver_streaming ? core->now_ms : 0;
-        } else if (core->now_ms - core->deserted_ms[i] >= wait_network_ms(&core->record.settings)) {
-            core->attached &= ~NODE_BIT(i);
+    const struct settings *settings = &core->record.settings;
+    core->unheard = 0;
+    for (nodeset left = core->attached; left != 0; left &= left - 1) {
+        const uint32_t i = (uint32_t)__builtin_ctz(left);
+        if (replies[i] == 0) {
+            continue;
         }
+        if (replies[i] != core->replies[i] || (resting & NODE_BIT(i)) != 0) {
+            core->replies[i] = replies[i];
+            core->replied_ms[i] = view_answered_ms(primary);
+        }
+        core->unheard |= view_asked_ms(primary) >= core->replied_ms[i] + wait_silence_ms(settings) ? NODE_BIT(i) : 0;
+        core->attached &= view_asked_ms(primary) >= core->replied_ms[i] + wait_network_ms(settings) ? ~NODE_BIT(i) : ~0U;
     }
 }
 
@@ -267,6 +271,8 @@ void view_note_senders(struct core *core)
     uint32_t primary = record_acting_primary(&core->record);
     const struct rule *rule = record_newest_rule(&core->record);
     const struct seen *seen = primary < NODES_MAX && rule != NULL ? view_latest(core, primary) : NULL;
+    uint64_t replies[NODES_MAX] = {0};
+    nodeset lagging = 0;
     core->attached = core->cascaded = core->keeping_up = 0;
     for (unsigned s = 0; seen != NULL && s < seen->observation.n_senders; s++) {
         const struct sender *sender = &seen->observation.senders[s];
@@ -277,11 +283,27 @@ void view_note_senders(struct core *core)
                 core->attached |= NODE_BIT(i);
                 note_flush(core, i, sender->flush_lsn, seen->observation.position.lsn);
                 readable_note_replay(core, i, sender->replay_lsn);
+                replies[i] += sender->replied_ms;
+                lagging |= sender->replay_lsn < sender->flush_lsn || core_keeps_delay(core, i) ? NODE_BIT(i) : 0;
             }
         }
     }
-    drop_deserted(core);
+    drop_silent(core, seen, replies, lagging & core->keeping_up);
     cascade_note_senders(core);
+}
+
+const struct sender *core_silent_sender(const struct core *core, uint32_t node)
+{
+    const struct record *record = &core->record;
+    const bool is_silent = (core->unheard & ~core->attached & NODE_BIT(node)) != 0;
+    const struct seen *primary = is_silent ? view_latest(core, record_acting_primary(record)) : NULL;
+    for (unsigned s = 0; primary != NULL && s < primary->observation.n_senders; s++) {
+        const struct sender *sender = &primary->observation.senders[s];
+        if (standby_name_matches(record, node, record_newest_rule(record)->epoch, sender->name)) {
+            return sender;
+        }
+    }
+    return NULL;
 }
 
 bool view_is_streaming(const struct core *core, uint32_t node)

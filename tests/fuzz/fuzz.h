@@ -34,6 +34,7 @@ void fuzz_agent(const uint8_t *bytes, size_t length);    /* What pgregent-agent 
 void fuzz_setup(const uint8_t *bytes, size_t length);    /* A token, a bundle, or pgbouncer.ini. */
 void fuzz_drift(const uint8_t *bytes, size_t length);    /* Access rules, or a value of a parameter. */
 void fuzz_timestamp(const uint8_t *bytes, size_t length); /* The time of a scheduled switchover. */
+void fuzz_wal_tail(const uint8_t *bytes, size_t length);  /* The last WAL of a standby, in small pages. */
 /* A line each for --repo and the stanza, and then the file of --repo-config. */
 void fuzz_repository(const uint8_t *bytes, size_t length);
 /* Separated by "|": pgBackRest's info, its listing of the archive, a timeline, and its history file. */

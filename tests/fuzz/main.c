@@ -37,6 +37,7 @@ static const struct target {
     {"catalog", fuzz_catalog, NULL},
     {"drift", fuzz_drift, NULL},
     {"timestamp", fuzz_timestamp, NULL},
+    {"wal-tail", fuzz_wal_tail, NULL},
     {"probe", fuzz_probe, NULL},
     {"peers", fuzz_peers, &fuzz_peers_schema},
     {"hello", fuzz_hello, NULL},

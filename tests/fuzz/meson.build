@@ -1,6 +1,7 @@
 # Built with clang and -Dfuzzer=true the same sources look for inputs (tools/fuzz.py); here they go through the known ones.
 fuzz_sources = ['main.c', 'answers.c', 'api.c', 'bytes.c', 'conninfo.c', 'format1.c', 'hello.c', 'mutate.c', 'peers.c', 'probe.c', 'text.c',
-  'agent.c', 'backups.c', 'declaration.c', 'passfile.c', 'setup.c', 'timestamp.c', 'drift.c', '../unit/api_world.c']
+  'agent.c', 'backups.c', 'declaration.c', 'passfile.c', 'setup.c', 'timestamp.c', 'drift.c', 'wal_tail.c',
+  '../unit/api_world.c']
 # The daemon has three functions of the same names as the command line.
 fuzz_cli = static_library('fuzz_cli', 'cli.c', cli_commands, dependencies: [daemon_dep, declaration_dep, curl],
   c_args: ['-Drun_check=run_cli_check', '-Drun_hooks=run_cli_hooks', '-Dschedule_switchover=schedule_cli_switchover'])

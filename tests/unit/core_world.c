@@ -89,7 +89,8 @@ static int carry_out(struct world *w, const struct command *command, struct resu
     case COMMAND_FREEZE:
         server->follows = NO_NODE;
         ret_result->position = server->position;
-        break;
+        ret_result->unwritten_bytes = server->backlog_bytes;
+        return server->backlog_bytes == 0 || command->may_skip ? ERR_OK : ERR_TIMEOUT;
     case COMMAND_CHECKPOINT: ret_result->unwritten_bytes = command->may_skip ? w->dirty_bytes : 0; break;
     case COMMAND_FORWARD: server->position = ret_result->position = command->position; break;
     case COMMAND_INSTALL:
@@ -125,6 +126,9 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         break;
     }
     case COMMAND_FOLLOW:
+        if (server->backlog_bytes != 0) {
+            return ERR_TIMEOUT;
+        }
         server->follows = command->upstream;
         if (w->servers[command->upstream].alive) {
             server->position = w->servers[command->upstream].position;
@@ -266,7 +270,7 @@ static void observe(struct world *w)
                 .settings_damaged = s->settings_damaged,
                 .receiver_silent_ms = s->silent_ms,
                 .in_recovery = s->in_recovery,
-                .position = s->position,
+                .position = {s->position.timeline, s->position.lsn - s->backlog_bytes},
                 .receiver_streaming = s->follows != NO_NODE && w->servers[s->follows].alive,
                 .receiver_has_slot = s->has_slot};
             (void)snprintf(o.node, sizeof o.node, "pg%u", i + 1);
@@ -286,7 +290,9 @@ static void observe(struct world *w)
                 if (w->servers[n].alive && w->servers[n].in_recovery && w->servers[n].follows == i) {
                     struct sender *sender = &o.senders[o.n_senders++];
                     sender->streaming = !w->servers[n].is_catching_up;
-                    sender->flush_lsn = sender->replay_lsn = w->servers[n].position.lsn;
+                    sender->flush_lsn = w->servers[n].position.lsn;
+                    sender->replay_lsn = sender->flush_lsn - w->servers[n].backlog_bytes;
+                    sender->replied_ms = w->servers[n].replied_ms;
                     (void)snprintf(sender->name, sizeof sender->name, "%s", w->servers[n].name);
                 }
             }

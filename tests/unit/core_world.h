@@ -33,6 +33,8 @@ struct server {
     bool is_hung;           /* Its storage or its postmaster. */
     bool is_foreign;        /* It belongs to another database cluster. */
     bool replay_paused;
+    uint64_t backlog_bytes; /* Of @position, which it has not replayed. */
+    uint64_t replied_ms;    /* As its walsender shows it. */
     uint64_t apply_delay_ms;
     uint64_t replay_lag_ms; /* 0: not known. */
     uint32_t synced_slots;

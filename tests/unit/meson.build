@@ -18,7 +18,7 @@ core_world = static_library('core_world', 'core_world.c', 'entries.c', dependenc
 foreach name : ['record', 'record_convert', 'record_timelines', 'core', 'core_choice', 'core_cooldown', 'core_shortfall', 'core_followers', 'core_force', 'core_recovery', 'core_request',
   'core_suspicion', 'core_switchover', 'core_synchronous', 'core_way_back', 'core_adoption', 'core_cascade', 'core_maintenance',
   'core_readable', 'core_reason', 'core_slots', 'core_hints', 'core_hold', 'core_starting', 'core_stopping', 'core_fitness', 'core_outcome', 'core_sites',
-  'core_takeover', 'core_batch', 'core_restore']
+  'core_takeover', 'core_backlog', 'core_batch', 'core_restore']
   test(name, executable('test_' + name, 'test_' + name + '.c', link_with: core_world, dependencies: [core_dep, cmocka]),
     suite: ['unit', 'pure'], timeout: 120)
 endforeach
@@ -97,6 +97,7 @@ subdir('passwords')
 subdir('path')
 subdir('drift')
 test('fitness', executable('test_fitness', 'test_fitness.c', dependencies: [fitness_dep, cmocka]), suite: 'unit')
+test('wal_end', executable('test_wal_end', 'test_wal_end.c', dependencies: [steps_dep, cmocka]), suite: 'unit')
 subdir('restart')
 subdir('return')
 subdir('runner')

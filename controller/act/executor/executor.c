@@ -110,6 +110,7 @@ static void release(struct action *action)
     hooks_free(action);
     check_free(action);
     reader_free(action);
+    free(action->notes->backlog.tail.bytes);
 }
 
 static void stop(struct action *action)

@@ -22,6 +22,8 @@
  * to report nothing and to give up after a millisecond of silence it ends within 120 ms. Then replay is set
  * free.
  *
+ * Replay of a backlog may take minutes. If the command allows it, the position is then read from the WAL (backlog.c).
+ *
  * A receiver that has come to the end of a timeline waits until replay asks for the next one. If that finds no
  * primary_conninfo by then, it leaves the receiver alone, and when it is sent to another primary later, asks
  * this receiver, which goes on over the connection it has (seen in 15.18; WaitForWALToBecomeAvailable() in
@@ -37,6 +39,7 @@ enum {
     /* Startup that works through much WAL reads its settings with each segment, about 100 ms apart. */
     PATIENCE_MS = 200,
     MOST_PATIENCE_MS = 3200,
+    LONG_POLL_MS = 50, /* Each look reads all sessions. */
 };
 
 /* What the WAL receiver does: "": there is none. "asked": it waits, though replay has asked it since the settings were
@@ -47,7 +50,7 @@ static const char look_sql[] =
     "(SELECT CASE WHEN status <> 'waiting' THEN 'attached' WHEN strpos(conninfo, '" HOST_NOBODY "') > 0"
     " OR clock_timestamp() > pg_conf_load_time() + '100ms' + current_setting('wal_retrieve_retry_interval')::interval"
     " THEN 'asked' ELSE 'waiting' END FROM pg_stat_wal_receiver), 'attached') END,"
-    " wait_event IN ('RecoveryPause', 'RecoveryApplyDelay')"
+    " wait_event IN ('RecoveryPause', 'RecoveryApplyDelay'), pg_last_wal_receive_lsn()"
     " FROM (SELECT) AS one LEFT JOIN pg_stat_activity ON backend_type = 'startup'";
 
 /* The timeline it has received, if only a record of it. What IDENTIFY_SYSTEM tells is replayed: after a start
@@ -211,6 +214,11 @@ static void want_hurry(struct action *action, bool is_replaying)
     }
 }
 
+static bool is_hurried(const struct action *action)
+{
+    return strcmp(action->notes->settings[SETTING_WAL_RECEIVER_TIMEOUT].value, "1ms") == 0;
+}
+
 static bool is_conflict(const char *wait_event)
 {
     return strcmp(wait_event, "relation") == 0 || strcmp(wait_event, "BufferPin") == 0 ||
@@ -219,9 +227,9 @@ static bool is_conflict(const char *wait_event)
 
 void run_freeze(struct action *action, int step)
 {
-    enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, IDENTIFIED };
+    enum { START, CLAIMED, DELAY, IDENTIFY, DETACH, LOOK, SEEN, SET_FREE, READ, IDENTIFIED };
     struct pg_session *session = action->server->session;
-    enum { IN_RECOVERY, REPLAY_LSN, STARTUP, RECEIVER, IS_PARKED }; /* Columns of look_sql. */
+    enum { IN_RECOVERY, REPLAY_LSN, STARTUP, RECEIVER, IS_PARKED, RECEIVE_LSN }; /* Columns of look_sql. */
     uint64_t now = uv_now(action->executor->options.loop);
     switch (step) {
     case START:
@@ -270,8 +278,14 @@ void run_freeze(struct action *action, int step)
         bool is_attached = strcmp(receiver, "attached") == 0;
         bool is_parked = action_true(action, 0, IS_PARKED);
         bool is_idle = strcmp(action_text(action, 0, STARTUP), "RecoveryRetrieveRetryInterval") == 0;
+        bool is_long = action->command.may_skip && !is_idle &&
+                       backlog_is_long(&action->notes->backlog, action_lsn(action, 0, REPLAY_LSN),
+                                       action_lsn(action, 0, RECEIVE_LSN), now);
         if (!action_true(action, 0, IN_RECOVERY)) {
             action_fail(action, ERR_REFUSED, "it is running as a primary");
+        } else if (is_long && receiver[0] == '\0') {
+            action->count = 0;
+            action_call(action, run_read_backlog, READ);
         } else if (wake_receiver(action, receiver, is_idle, LOOK)) {
             return;
         } else if ((!is_attached && is_idle) || MUTANT("r3-told-is-frozen")) {
@@ -285,7 +299,8 @@ void run_freeze(struct action *action, int step)
         } else if (!is_idle && replay_needs_agent(action, action_lsn(action, 0, REPLAY_LSN))) {
             action->count = 0;
             action_call(action, run_escalate, LOOK);
-        } else if (is_parked || now - action->since >= action->notes->patience_ms) {
+        } else if (is_parked || now - action->since >= action->notes->patience_ms ||
+                   (is_long && !is_hurried(action))) {
             want_hurry(action, !is_parked && !is_attached);
             action->since = now;
             action->count = 0;
@@ -296,12 +311,19 @@ void run_freeze(struct action *action, int step)
             action_wait(action, SAMPLES_APART_MS, SET_FREE, "queries block its WAL replay");
         } else {
             action->count = 0;
-            action_wait(action, POLL_MS, LOOK,
+            action_wait(action, action->notes->patience_ms < MOST_PATIENCE_MS ? POLL_MS : LONG_POLL_MS, LOOK,
                         is_attached ? "its WAL receiver is still running" : "it is still replaying WAL");
         }
         return;
     }
     case SET_FREE: action_call(action, run_set_free, LOOK); return;
+    case READ:
+        if (action->result.unwritten_bytes == 0) {
+            action_go(action, LOOK);
+        } else {
+            action_return(action);
+        }
+        return;
     case IDENTIFIED:
         action->result.position.timeline = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
         if (came_by_another_promotion(action, action->result.position.timeline)) {

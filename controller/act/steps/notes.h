@@ -8,6 +8,7 @@
 #include "cluster/stamp.h"
 #include "controller/act/steps/agent.h"
 #include "controller/act/steps/archiver.h"
+#include "controller/act/steps/backlog.h"
 #include "controller/act/steps/checkpointer.h"
 #include "controller/act/steps/settings.h"
 #include "controller/act/steps/slot_view.h"
@@ -38,6 +39,7 @@ struct notes {
     bool is_spent;        /* Its WAL receiver waits, and only a restart ends it. */
     uint64_t patience_ms; /* Until a freeze next hurries replay. */
     struct standstill standstill;
+    struct backlog backlog;
     uint64_t partial_end;   /* The segment boundary where its WAL ends within a record; 0: it does not. */
     bool is_list_read;      /* By the checkpointer: see configure.c. */
     uint64_t started_us;    /* When the node's postmaster was started, by its own clock. */

@@ -53,6 +53,7 @@ void judge_standby(struct judge *judge, const struct evidence *evidence, uint64_
     *ret_fitness = (struct fitness){.is_impaired = judge->is_impaired,
                                     .cannot_freeze = cannot_freeze,
                                     .cannot_lead = evidence->cannot_lead,
+                                    .is_replaying = replay->state == REPLAY_BEHIND,
                                     .replay_ms = replay->ms};
     (void)snprintf(ret_fitness->obstacle, sizeof ret_fitness->obstacle, "%s",
                    evidence->failure != NULL ? evidence->failure : replay->obstacle);

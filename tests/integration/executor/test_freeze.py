@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from lab import postgres
+from lab import postgres, slowness
 from lab.hosts import wait_for
 from leader import PG1, PG2, PG3, Leader, number_of, rule
 from traffic import STREAMING, end_of_wal, waiting_commit
@@ -182,3 +182,47 @@ def test_r4_position_is_the_end_of_the_last_whole_record(lab, servers):
         positions = leader.freeze(PG2, PG3)
     assert positions[0] == positions[1]
     assert number_of(positions[0]) < before + 10e6
+
+
+@pytest.mark.versions
+@pytest.mark.parametrize("tail", ["commit", "switch", "part"])
+def test_r4_backlog_is_read_to_where_replay_will_end(servers, tail):
+    """pg2 has WAL that pg3 lacks, and supplies it before it has replayed it."""
+    pg1, pg2, pg3 = servers
+    pg1.configure(synchronous_standby_names="")
+    with Leader(servers) as leader:
+        with slowness.paced_replay(pg2, 100e3), contextlib.closing(pg1.connect()) as session:
+            pg1.sql("CREATE TABLE bulk AS SELECT generate_series(1, 100000)")
+            wait_for(lambda: pg3.value("SELECT to_regclass('bulk') IS NOT NULL"), "pg3 has the table")
+            leader.freeze(PG3)
+            pg1.sql("CREATE TABLE last ()")
+            if tail == "switch":
+                pg1.sql("SELECT pg_switch_wal()")
+            end = end_of_wal(pg1)
+            if tail == "part":  # The WAL writer flushes only whole pages of an open transaction.
+                session.cursor().execute("BEGIN; SELECT pg_logical_emit_message(true, 'part', repeat('x', 500000))")
+                end += 400000
+            wait_for(lambda: pg2.value(postgres.RECEIVED) >= end, "pg2 has it all")
+            pg1.host.kill()
+            early = leader.do("freeze", PG2, may_skip=True)
+            assert early["unwritten_bytes"] > 1e6
+            leader.do("forward", PG3, upstream=PG2, position=early["position"])
+            assert pg3.value("SELECT to_regclass('last') IS NOT NULL")
+            assert pg2.value("SELECT to_regclass('last') IS NULL")
+        assert leader.freeze(PG2) == [early["position"]]
+
+
+@pytest.mark.on_request
+def test_r4_backlog_from_before_a_restart_has_to_be_replayed(servers):
+    """Its receive LSN says nothing about that WAL."""
+    pg1, pg2, pg3 = servers
+    pg3.stop()
+    with slowness.paced_replay(pg2, 1e6), Leader(servers) as leader:
+        pg1.sql("CREATE TABLE bulk AS SELECT generate_series(1, 100000)")
+        end = end_of_wal(pg1)
+        wait_for(lambda: pg2.value(postgres.RECEIVED) >= end, "pg2 has it all")
+        pg1.host.kill()
+        pg2.stop(signal.SIGQUIT)
+        pg2.start()
+        result = leader.do("freeze", PG2, may_skip=True)
+    assert number_of(result["position"]) >= end and not result.get("unwritten_bytes")
