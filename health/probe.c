@@ -75,7 +75,7 @@ static const char question[] =
     " LEFT JOIN (SELECT activity.application_name, host(activity.client_addr), pid, walsender.state = "
     "'streaming', sync_priority, "
     "flush_lsn,"
-    "    replay_lsn"
+    "    replay_lsn, " SENDER_REPLIED_SQL
     "   FROM pg_stat_get_wal_senders() AS walsender JOIN activity USING (pid)"
     "   WHERE activity.application_name NOT LIKE 'pgregent%'"
     /* Others may stream, too, and more than 16. */
@@ -87,7 +87,7 @@ static_assert(SENDERS_MAX == 16, "the LIMIT above");
  * once, since planning them later could wait for a locked catalog. */
 #define PULSE_END_SQL " pg_conf_load_time()::text, repeat(' ', 1500)"
 static const char pulses[] =
-    "PREPARE probe_primary AS SELECT 0, pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"
+    "PREPARE probe_primary AS SELECT " SENDER_REPLIED_SQL ", pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"
     " pid, state, sync_priority, flush_lsn, replay_lsn," PULSE_END_SQL
     " FROM pg_stat_get_wal_senders() WHERE NOT pg_is_in_recovery();"
     " PREPARE probe_standby AS SELECT"
@@ -122,6 +122,7 @@ enum column {
     SENDER_PRIORITY,
     SENDER_FLUSH_LSN,
     SENDER_REPLAY_LSN,
+    SENDER_REPLIED_MS,
     FLUSH_LSN,
     IS_LOADED,
     APPLY_DELAY_MS,
@@ -257,6 +258,7 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
         sender->sync_priority = (uint32_t)number(result, row, SENDER_PRIORITY);
         sender->flush_lsn = lsn(result, row, SENDER_FLUSH_LSN);
         sender->replay_lsn = lsn(result, row, SENDER_REPLAY_LSN);
+        sender->replied_ms = number(result, row, SENDER_REPLIED_MS) & INT64_MAX;
     }
     return 0;
 }
@@ -275,6 +277,18 @@ const char *probe_pulse_sql(const struct probe_memory *memory, const struct obse
     return has_backlog || observation->n_senders > 0 ? NULL : "EXECUTE probe_standby";
 }
 
+static void read_replies(const PGresult *pulse, struct observation *observation)
+{
+    enum { REPLIED_MS = 0, PID = 3 };
+    for (int row = 0; row < PQntuples(pulse) && PQnfields(pulse) > PID; row++) {
+        for (struct sender *it = observation->senders; it < observation->senders + observation->n_senders; it++) {
+            if (it->pid == strtoul(PQgetvalue(pulse, row, PID), NULL, 10)) {
+                it->replied_ms = strtoull(PQgetvalue(pulse, row, REPLIED_MS), NULL, 10) & INT64_MAX;
+            }
+        }
+    }
+}
+
 bool probe_read_pulse(struct probe_memory *memory, const PGresult *result, struct observation *observation)
 {
     const uint64_t before = memory->pulse;
@@ -288,7 +302,11 @@ bool probe_read_pulse(struct probe_memory *memory, const PGresult *result, struc
     if (memory->pulse != before || PQntuples(result) < 1 || PQnfields(result) < 1) {
         return false;
     }
-    observation->receiver_silent_ms = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
+    if (observation->in_recovery) {
+        observation->receiver_silent_ms = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
+    } else {
+        read_replies(result, observation);
+    }
     return true;
 }
 

@@ -64,8 +64,8 @@ const char *session_setting(struct session *session, const char *name);
 long session_number(struct session *session, const char *name);
 const char *session_literal(struct session *session, const char *text);
 
-/* For primary_conninfo. The primary then gives up a lost standby soon, and stays patient with all other consumers. */
-#define STANDBY_OPTIONS " options='-c wal_sender_timeout=5s'"
+/* For primary_conninfo, whatever the server's own setting is. A standby with a backlog must outlast a short cut. */
+#define STANDBY_OPTIONS " options='-c wal_sender_timeout=1min'"
 
 /* How this host's server logs in to @host, and verifies it with @ca_file. Without a password. */
 const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file);

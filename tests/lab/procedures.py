@@ -25,5 +25,5 @@ def check_logins(site):
     """Each node still streams as `init` and `join` had arranged, and would after a switchover."""
     for machine in site.machines:
         conninfo = machine.value("SHOW primary_conninfo").replace("'", "")
-        for option in ("pgregent_replicator", "verify-full", "channel_binding=require", "wal_sender_timeout=5s"):
+        for option in ("pgregent_replicator", "verify-full", "channel_binding=require", "wal_sender_timeout=1min"):
             assert option in conninfo, machine.name

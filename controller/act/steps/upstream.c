@@ -92,8 +92,10 @@ void want_following(struct action *action, uint32_t upstream, const char *name, 
     want(action, SETTING_PRIMARY_SLOT_NAME, slot);
     /* Never empty, so that commits wait from the first moment should it be promoted (R13). */
     want(action, SETTING_SYNCHRONOUS_STANDBY_NAMES, RULE_NOBODY_YET);
-    want(action, SETTING_WAL_RECEIVER_TIMEOUT,
-         "2s"); /* What it hears from its primary counts as evidence (R12). */
+    if (strcmp(action->notes->settings[SETTING_WAL_RECEIVER_TIMEOUT].value, BACKLOG_RECEIVER_TIMEOUT) != 0 ||
+        !action->notes->settings[SETTING_WAL_RECEIVER_TIMEOUT].is_ours) {
+        want(action, SETTING_WAL_RECEIVER_TIMEOUT, RECEIVER_TIMEOUT);
+    }
     want(action, SETTING_WAL_RETRIEVE_RETRY_INTERVAL,
          "200ms"); /* Until it is back after a walsender was ended. */
     want_unfrozen(action);

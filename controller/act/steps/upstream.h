@@ -4,6 +4,11 @@
 
 #include "controller/act/action/action.h"
 
+/* A standby asks for a message at half of this, and what it hears from its primary counts as evidence (R12). The second
+ * applies while it has a backlog (reconcilers/fitness/timeouts.h). */
+#define RECEIVER_TIMEOUT         "2s"
+#define BACKLOG_RECEIVER_TIMEOUT "59s"
+
 /* Does the node's own login name a superuser? The controllers could not end its walsenders (R9). */
 void run_examine_login(struct action *action, int step);
 

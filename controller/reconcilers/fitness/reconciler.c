@@ -15,6 +15,7 @@
 #include "controller/reconcilers/fitness/judge.h"
 #include "controller/reconcilers/fitness/rehearsal.h"
 #include "controller/reconcilers/fitness/status.h"
+#include "controller/reconcilers/fitness/timeouts.h"
 
 #define MEMO "fitness"
 
@@ -22,7 +23,6 @@ enum { PREPARE_MS = 1000 };
 
 struct standby {
     char name[NAME_SIZE]; /* Empty: the slot is not judged. */
-    uint64_t seen_ms;     /* Of the answer that was measured last. */
     struct replay_meter meter;
     struct replay_outlook replay;
     struct judge judge;
@@ -44,6 +44,7 @@ struct watch {
     struct waiter *waiters;
     struct standby standbys[NODES_MAX];
     struct rehearsal rehearsals[NODES_MAX];
+    struct timeouts timeouts[NODES_MAX];
 };
 
 /* --- Judging */
@@ -55,15 +56,6 @@ static bool is_judged(const struct core *core, uint32_t node, const struct node_
     return it->spec.name[0] != '\0' && (it->spec.sync || it->spec.promote != PROMOTE_NEVER) && !it->drained &&
            !it->fenced && it->duty == DUTY_NONE && status->latest != NULL &&
            status->latest->observation.in_recovery && status->verdict != VERDICT_DOWN;
-}
-
-static void measure(struct standby *standby, const struct seen *seen)
-{
-    const uint64_t at_ms = seen->at_ms - seen->observation.answer_age_ms;
-    if (at_ms > standby->seen_ms) {
-        standby->seen_ms = at_ms;
-        replay_measure(&standby->meter, &seen->observation, at_ms, &standby->replay);
-    }
 }
 
 static bool is_about_unloaded_rules(const struct finding *finding)
@@ -95,7 +87,7 @@ static const char *find_failure(const struct reconciler_host *host, const struct
 static bool is_same(const struct fitness *a, const struct fitness *b)
 {
     return a->is_impaired == b->is_impaired && a->cannot_freeze == b->cannot_freeze &&
-           a->cannot_lead == b->cannot_lead && a->replay_ms == b->replay_ms &&
+           a->cannot_lead == b->cannot_lead && a->is_replaying == b->is_replaying && a->replay_ms == b->replay_ms &&
            strcmp(a->obstacle, b->obstacle) == 0;
 }
 
@@ -110,7 +102,8 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
 {
     const bool was_impaired = standby->judge.is_impaired;
     char text[TEXT_SIZE];
-    measure(standby, status->latest);
+    const struct seen *seen = status->latest;
+    replay_measure(&standby->meter, &seen->observation, seen->at_ms - seen->observation.answer_age_ms, &standby->replay);
     const struct evidence evidence = {
         .replay = standby->replay,
         .failure = find_failure(host, core, node, &status->latest->observation, text),
@@ -264,6 +257,7 @@ static void attend(const struct reconciler_host *host, struct watch *watch, cons
     } else if (!rehearsal->is_running && (name[0] == '\0' || !core->leads)) {
         *rehearsal = (struct rehearsal){0};
     }
+    timeouts_tick(&watch->timeouts[node], host->executor, core, node, &status);
     if (!is_same(&fitness, &core->fitness[node])) {
         host->set_fitness(host->data, core->cluster, node, &fitness);
     }
@@ -277,6 +271,9 @@ static void forget(void *self)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (!watch->rehearsals[i].is_running) {
             watch->rehearsals[i] = (struct rehearsal){0};
+        }
+        if (!watch->timeouts[i].is_running) {
+            watch->timeouts[i] = (struct timeouts){0};
         }
     }
     release_waiters(watch, UINT64_MAX);
@@ -317,7 +314,11 @@ static void open_watch(void *self, const struct reconciler_scope *scope)
 static bool is_busy(const void *self)
 {
     const struct watch *watch = self;
-    return watch->is_saving || is_rehearsing(watch);
+    bool is_busy = watch->is_saving || is_rehearsing(watch);
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        is_busy |= watch->timeouts[i].is_running;
+    }
+    return is_busy;
 }
 
 const struct reconciler fitness_reconciler = {.state_size = sizeof(struct watch),
