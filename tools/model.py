@@ -21,6 +21,7 @@ BOUNDS = {
     "late": {"numbers": 4, "writes": 2, "late": 1},
     "delegate": {"numbers": 4, "writes": 2, "delegate": 1},
     "partial": {"numbers": 5, "writes": 2, "partial": 1},
+    "backlog": {"numbers": 5, "writes": 2, "backlog": 1},
     "forced": {"numbers": 5, "writes": 2, "forced": 1},
     "sites": {"numbers": 5, "writes": 2, "changes": 1, "sites": 1},
     "restore": {"numbers": 5, "writes": 3, "restore": 1},

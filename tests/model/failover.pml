@@ -35,11 +35,13 @@
 #define R13_NO_FALLBACK    25 /* sites: a standby in the primary's site enters the list */
 #define R8_GRANT           26 /* delegate: a late delegate logs in anew */
 #define R17_QUARANTINE     27 /* restore: a node from before a restore can be chosen */
+#define R4_BACKLOG         28 /* backlog: what a frozen standby has replayed counts as its position */
+#define R4_RESTARTED       29 /* backlog: a standby that has not streamed since its start need not replay */
 
 c_decl {
 \#include <stdlib.h>
     static int option(const char *name) { return getenv(name) ? atoi(getenv(name)) : 0; }
-    static int without, numbers, writes, late, changes, partial, forced, sites, delegate, restore;
+    static int without, numbers, writes, late, changes, partial, forced, sites, delegate, restore, backlog;
 }
 #define WITH(rule)   c_expr { without != rule }
 #define OPTION(name) c_expr { name }
@@ -72,6 +74,8 @@ byte upstream[N], name[N], list[N] = NOBODY, stamp[N];
 byte place[N]; /* The rule by which it got its upstream, or its list: the other number in its stamp (R10). */
 bit told[N]; /* To detach: it does so when it reads its settings. */
 bit part[N]; /* Has received a part of one more record. */
+bit behind[N];  /* Has not replayed its last record. It acknowledges that all the same. */
+bit forgot[N];  /* It was restarted like that, so it does not show how much it has received. */
 bit lax[N];  /* Its commits do not wait yet, although the list says so. */
 
 /* The record. */
@@ -114,7 +118,7 @@ byte i, free, refused, whole; /* Within one step. */
 #define IS_OURS(n)    (!WITH(R10_QUARANTINE) || !quarantined[n] && place[n] >= began[TIMELINE(wal[n])])
 #define TO_FREEZE     (!primary[me] && IS_OURS(me) && \
                        (step == BEGUN -> stamp[me] < epoch : SERVING && !told[me] && me != leads && !FOLLOWS(me)))
-#define FITS(n, u)    (upstream[n] == NONE && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
+#define FITS(n, u)    (upstream[n] == NONE && !behind[n] && HOLDS(wal[u], wal[n]) || !WITH(R9_VERIFY))
 
 /* I1 – I3: who obtains an acknowledgement has all earlier ones, and the standby has what it acknowledges. */
 inline acknowledge(p, s, length) {
@@ -194,8 +198,11 @@ proctype Node(byte me) {
     do
     /* PostgreSQL writes, streams, and acknowledges what it has flushed. */
     :: d_step { primary[me] && LENGTH(wal[me]) < OPTION(writes) -> ADD(wal[me], WRITER(wal[me])) }
-    :: d_step { upstream[me] != NONE && primary[upstream[me]] && AHEAD(wal[upstream[me]], wal[me]) ->
-        ADD(wal[me], WRITER(HEAD(wal[upstream[me]], LENGTH(wal[me]) + 1))); part[me] = false }
+    :: d_step { upstream[me] != NONE && primary[upstream[me]] && AHEAD(wal[upstream[me]], wal[me]) && !forgot[me] ->
+        ADD(wal[me], WRITER(HEAD(wal[upstream[me]], LENGTH(wal[me]) + 1))); part[me] = false;
+        behind[me] = OPTION(backlog) }
+    :: d_step { behind[me] -> behind[me] = false; forgot[me] = false }
+    :: d_step { behind[me] && !forgot[me] -> forgot[me] = true }
     :: d_step { upstream[me] != NONE && primary[upstream[me]] && name[me] == name[upstream[me]] &&
                 (list[upstream[me]] & BIT(me)) -> acknowledge(upstream[me], me, LENGTH(wal[me]) + part[me]) }
     :: d_step { primary[me] && (list[me] == 0 || lax[me]) -> acknowledge(me, me, LENGTH(wal[me])) }
@@ -221,18 +228,21 @@ proctype Node(byte me) {
         restored = me + 1; promoted[me] = false; owns[me] = 0;
         for (i : 0 .. N - 1) { quarantined[i] = quarantined[i] || WITH(R17_QUARANTINE) }
         needs_force = needs_force || WITH(R17_QUARANTINE); i = 0 }
-    /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards. */
+    /* R3: freeze every standby; R9: and one that is to get a name. R4: its position is read afterwards, from
+     * its WAL if it has a backlog. */
     :: d_step { TO_FREEZE -> claim(me); told[me] = true; stamp[me] = (step == BEGUN -> epoch : rule) }
     :: d_step { OPTION(delegate) && SENDS && TO_FREEZE -> send(FREEZE, me, 0, epoch, rule);
         of_rule = (step == BEGUN -> epoch : rule) }
     :: d_step { step == BEGUN && told[me] && stamp[me] == epoch && frozen[me] < epoch &&
-                (upstream[me] == NONE || !WITH(R3_PROVE_FREEZE)) -> frozen[me] = epoch; owns[me] = 0;
-        if :: RECORDED(TIMELINE(wal[me])) -> heard[me] = POSITION(wal[me]) + (part[me] && !WITH(R4_WHOLE_RECORDS))
+                (upstream[me] == NONE || !WITH(R3_PROVE_FREEZE)) && (!forgot[me] || !WITH(R4_RESTARTED)) ->
+        frozen[me] = epoch; owns[me] = 0;
+        if :: RECORDED(TIMELINE(wal[me])) -> heard[me] = POSITION(wal[me]) + (part[me] && !WITH(R4_WHOLE_RECORDS)) -
+                                                         (forgot[me] || behind[me] && !WITH(R4_BACKLOG))
         :: else -> heard[me] = 0; quarantined[me] = true fi }
     /* R5: choose a frozen standby; or R6: a primary that is there; or R14: whom an operator wants. */
     :: d_step { step == BEGUN && number < OPTION(numbers) && LENGTH(wal[me]) < 5 &&
                 (primary[me] -> promoted[me] || !quarantined[me] || restored == me + 1 :
-                                frozen[me] == epoch && !quarantined[me]) ->
+                                frozen[me] == epoch && !quarantined[me] && !behind[me]) ->
         whole = !primary[me] || owns[me] == TIMELINE(wal[me]);
         known = (primary[me] && whole -> TIMELINE(wal[me]) * 8 + 7 : (whole || promoted[me] -> heard[me] : 0));
         refused = !known || needs_force;
@@ -285,7 +295,8 @@ proctype Node(byte me) {
     :: d_step { SERVING && me != leads && (primary[me] || !IS_OURS(me) || !HOLDS(wal[leads], wal[me])) -> claim(me);
         wal[me] = (IS_OURS(me) && TIMELINE(wal[me]) == TIMELINE(wal[leads]) -> wal[me] : wal[leads]);
         primary[me] = false; upstream[me] = NONE; name[me] = 0; list[me] = NOBODY; stamp[me] = rule; told[me] = true;
-        place[me] = rule; lax[me] = false; promoted[me] = false; quarantined[me] = false }
+        place[me] = rule; lax[me] = false; behind[me] = false; forgot[me] = false; promoted[me] = false;
+        quarantined[me] = false }
     /* R2, R7: the marker counts, and settles rule and primary. */
     :: d_step { SERVING && stamp[leads] == rule && (!lax[leads] || !WITH(R2_CHECKPOINT)) &&
                 (me == leads && wanted == 0 || !WITH(R2_PROVE) ||
@@ -309,7 +320,7 @@ init {
     d_step {
         c_code { without = option("without"); numbers = option("numbers"); writes = option("writes");
             late = option("late"); changes = option("changes"); partial = option("partial"); forced = option("forced");
-            sites = option("sites"); delegate = option("delegate"); restore = option("restore"); };
+            sites = option("sites"); delegate = option("delegate"); restore = option("restore"); backlog = option("backlog"); };
         wanted = (OPTION(sites) -> BIT(2) : wanted);
         /* R15: what the first primary waits for is not known until our first rule is proven. */
         primary[0] = true; upstream[0] = NONE; list[0] = 0; began[1] = 1; owns[0] = 1; enforce(); in_force[0] = WITH(R15_ADOPT)

@@ -230,10 +230,11 @@ static void check_strangers(struct world *world)
 /* The entry may come after the server has got other files. */
 static void note_freeze(struct server *server, struct position position)
 {
-    const struct position now = postgres_position(server);
+    const unsigned end = server->replays_slowly ? postgres_whole(&server->disk, server->disk.len) : server->replayed;
+    const struct position now = {postgres_timeline(server), lsn_of(end)};
     bool is_there = now.timeline == position.timeline && now.lsn == position.lsn && server->in_recovery &&
                     server->disk.identifier == SYSTEM_IDENTIFIER;
-    server->frozen = is_there ? server->disk.wal[server->replayed - 1] : 0;
+    server->frozen = is_there ? server->disk.wal[end - 1] : 0;
 }
 
 /* Do @files hold all that server @at did when it was frozen? No two pieces are the same, so the last one tells. */

@@ -86,6 +86,16 @@ bool fault_free_connections(struct world *world, unsigned at)
     return change(&world->servers[at].crowded, false);
 }
 
+bool fault_slow_replay(struct world *world, unsigned at)
+{
+    return change(&world->servers[at].replays_slowly, true);
+}
+
+bool fault_quicken_replay(struct world *world, unsigned at)
+{
+    return change(&world->servers[at].replays_slowly, false);
+}
+
 bool fault_pause_replay(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
@@ -200,6 +210,7 @@ bool fault_mend_host(struct world *world, unsigned host)
     changed |= fault_continue_postmaster(world, at);
     changed |= fault_free_connections(world, at);
     changed |= fault_resume_replay(world, at);
+    changed |= fault_quicken_replay(world, at);
     changed |= fault_release_promotion(world, at);
     changed |= agent_end_stop(world, at);
     /* In the end it is up to the agents, which shows whether the core has them start enough. */

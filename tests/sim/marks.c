@@ -36,6 +36,7 @@ static unsigned print_all(const struct marks *marks, bool reached)
     }
     n += print("log", "batched", marks->batched, reached);
     n += print("checkpoint", "skipped", marks->skipped_checkpoints, reached);
+    n += print("replay", "skipped", marks->skipped_replays, reached);
     n += print("demote", "confirmed", marks->confirmed_demotes, reached);
     return n + print("log", "torn", marks->torn_logs, reached);
 }

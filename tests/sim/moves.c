@@ -220,6 +220,8 @@ static const struct move {
     {"pose", FAULT, 1, {SERVER, SERVER}, .between = postgres_pose},
     {"pause-replay", FAULT, 1, {SERVER}, .to = fault_pause_replay},
     {"resume-replay", REPAIR, 1, {SERVER}, .to = fault_resume_replay},
+    {"slow-replay", FAULT, 4, {SERVER}, .to = fault_slow_replay, .in_leaps = 12},
+    {"quicken-replay", REPAIR, 1, {SERVER}, .to = fault_quicken_replay},
     {"start-careless", FAULT, 4, {SERVER, SERVER}, .between = start_careless, .in_leaps = 20},
     {"promote", FAULT, 4, {SERVER}, .to = promote_by_hand, .in_leaps = 10},
     {"recover", OPERATOR, 1, {NOTHING}, .happen = recover_by_hand, .in_leaps = 2},

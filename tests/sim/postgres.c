@@ -333,8 +333,10 @@ bool postgres_connect(struct world *world, unsigned at)
                                  .name = server->name,
                                  .list = upstream->loaded.list,
                                  .priority = priority_of(&world->lists[upstream->loaded.list], server->name),
-                                 .reply = server->replayed};
+                                 .reply = server->replayed,
+                                 .replied_ms = world->now_ms};
     server->receiver = sender->pid;
+    server->has_received = true;
     server->receives_from = server->upstream;
     server->asked = server->disk.history.parts[part_at(&server->disk.history, server->disk.len)].timeline;
     server->waits = false;
@@ -542,12 +544,51 @@ void postgres_ping(struct world *world, unsigned at)
     }
 }
 
+uint64_t postgres_backlog_ms(const struct server *server)
+{
+    uint64_t ms = 0;
+    for (unsigned i = server->replayed; server->replays_slowly && server->in_recovery && i < server->disk.len; i++) {
+        ms += (server->disk.wal[i] & RECORD_END) != 0 ? SLOW_REPLAY_MS : 0;
+    }
+    return ms;
+}
+
+/* A receiver that hangs in a write answers no ping. */
+static bool reaches_standby(const struct world *world, unsigned at, unsigned which)
+{
+    const struct server *standby = &world->servers[which];
+    bool is_stuck = standby->storage == STORAGE_HUNG && standby->disk.len < world->servers[at].disk.flushed;
+    return standby->up && !standby->paused && !is_stuck && network_open(world, HOST_OF(at), HOST_OF(which));
+}
+
+void postgres_hear_standbys(struct world *world, unsigned at)
+{
+    struct server *server = &world->servers[at];
+    for (struct walsender *it = server->senders; is_alive(server) && it < server->senders + SENDERS; it++) {
+        if (it->pid != 0 && (it->standby == NOBODY || (reaches_standby(world, at, it->standby) &&
+                                                       world->servers[it->standby].receiver == it->pid))) {
+            it->replied_ms = world->now_ms;
+        }
+    }
+}
+
+/* Does a silence leave its stream alone? */
+static bool is_patient(const struct world *world, const struct server *standby, uint64_t since_ms)
+{
+    return postgres_backlog_ms(standby) > 0 && world->now_ms < since_ms + STREAM_TIMEOUT_MS;
+}
+
 /* One end of a connection finds out that the other is gone. */
 bool postgres_lose_upstream(struct world *world, unsigned at)
 {
     struct server *server = &world->servers[at];
     if (!is_alive(server) || server->receiver == 0 || server->waits ||
         (is_linked(world, server, at) && !server->loaded.impatient)) {
+        return false;
+    }
+    if (!server->loaded.impatient && is_patient(world, server, server->heard_ms) &&
+        (world->servers[server->receives_from].paused ||
+         !network_open(world, HOST_OF(at), HOST_OF(server->receives_from)))) {
         return false;
     }
     server->receiver = 0;
@@ -558,13 +599,11 @@ bool postgres_lose_standby(struct world *world, unsigned at, unsigned which)
 {
     struct server *server = &world->servers[at];
     const struct server *standby = &world->servers[which];
-    /* A receiver that hangs in a write answers no ping, and wal_sender_timeout passes. */
-    bool is_stuck = standby->storage == STORAGE_HUNG && standby->disk.len < server->disk.flushed;
-    bool reached =
-        standby->up && !standby->paused && !is_stuck && network_open(world, HOST_OF(at), HOST_OF(which));
+    bool reached = reaches_standby(world, at, which);
     for (unsigned i = 0; is_alive(server) && i < SENDERS; i++) {
         struct walsender *sender = &server->senders[i];
-        if (sender->pid != 0 && sender->standby == which && !(reached && standby->receiver == sender->pid)) {
+        if (sender->pid != 0 && sender->standby == which &&
+            (reached ? standby->receiver != sender->pid : !is_patient(world, standby, sender->replied_ms))) {
             sender->pid = 0;
             return true;
         }
@@ -580,6 +619,16 @@ bool postgres_replay(struct world *world, unsigned at)
         return false;
     }
     unsigned whole = postgres_whole(&server->disk, server->disk.len);
+    if (server->replayed < whole && server->replays_slowly && !server->promoting) {
+        if (world->now_ms < server->replayed_ms + SLOW_REPLAY_MS) {
+            return false;
+        }
+        (void)postgres_reread_upstream(world, at); /* Before each record. */
+        while ((server->disk.wal[server->replayed++] & RECORD_END) == 0) {
+        }
+        server->replayed_ms = world->now_ms;
+        return true;
+    }
     if (server->replayed < whole) {
         server->replayed = whole;
         return true;
@@ -694,7 +743,7 @@ bool postgres_start(struct world *world, unsigned at)
     server->life = ++world->last_pid;
     server->up = true;
     server->in_recovery = server->disk.standby_file;
-    server->promoting = server->replay_paused = server->deaf = server->crowded = false;
+    server->promoting = server->replay_paused = server->deaf = server->crowded = server->has_received = false;
     (void)postgres_reload(server);
     server->list = server->disk.file.list;
     server->upstream = server->disk.file.upstream;

@@ -22,6 +22,7 @@ static void fill_senders(const struct world *world, const struct server *server,
             standby->receiver != sender->pid || !standby->waits; /* At the end of a timeline it does not. */
         row->sync_priority = sender->priority;
         row->flush_lsn = row->replay_lsn = sender->flush == 0 ? 0 : lsn_of(sender->flush);
+        row->replied_ms = sender->replied_ms;
     }
 }
 
@@ -160,9 +161,15 @@ static void tell_fitness(struct world *world, unsigned at, unsigned node)
         [IMPAIRMENT_NO_DATA] = {0}};
     const struct server *server = &world->servers[node];
     const struct core *core = &world->controllers[at].core;
+    static struct fitness measured; /* It stays in the list, as one does while no other is sound. */
     const struct fitness *known = &core->fitness[node],
                          *now = &judgements[server->in_recovery ? server->impairment : IMPAIRMENT_NONE];
-    if (node < core->n_slots && (known->is_impaired != now->is_impaired ||
+    if (server->impairment == IMPAIRMENT_NONE && (measured.replay_ms = postgres_backlog_ms(server)) > 0) {
+        measured.is_replaying = !server->replay_paused;
+        now = &measured;
+    }
+    if (node < core->n_slots && (known->is_impaired != now->is_impaired || known->replay_ms != now->replay_ms ||
+                                 known->is_replaying != now->is_replaying ||
                                  known->cannot_freeze != now->cannot_freeze || known->cannot_lead != now->cannot_lead)) {
         controller_step(world, at, &(struct event){.kind = EVENT_FITNESS, .nodes = NODE_BIT(node), .fitness = now});
     }
@@ -178,6 +185,7 @@ bool probe_node(struct world *world, unsigned at, unsigned node)
     struct probe *probe = &controller->probes[node];
     struct observation *seen = &probe->observation;
     probe->settings = &controller->core.record.settings;
+    postgres_hear_standbys(world, node);
     probe->is_lossy = network_is_lossy(world, at, HOST_OF(node));
     question(world, probe, server, network_open(world, at, HOST_OF(node)) && !server->paused);
     seen->verdict = detector_judge(&probe->detector, probe->settings, world->now_ms, seen);

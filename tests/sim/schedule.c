@@ -28,6 +28,7 @@ enum { LAYOUT_TRIES = 16 };
     X(other)                                                                                                 \
     X(format)                                                                                                \
     X(restores)                                                                                              \
+    X(backlog)                                                                                               \
     X(dirty)                                                                                                 \
     X(moved)                                                                                                 \
     X(stop_hook) X(fence) X(engines) X(rush) X(settle) X(gone) X(fate) X(sequel) X(anew) X(hands) X(agents)
@@ -115,6 +116,7 @@ static void draw_options(uint64_t *random, struct options *options)
     uint64_t aside = ~*random; /* So that the seed's other draws are the same in both formats. */
     options->format = random_below(&aside, 4) == 0 ? 2 : 3;
     options->restores = options->format == 3 && random_below(&aside, 6) == 0;
+    options->backlog = random_below(&aside, 3) == 0;
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */
@@ -212,6 +214,7 @@ static void take_options(struct options *options, const struct schedule *earlier
     options->settle = drawn.settle;
     options->fate = drawn.fate;
     options->sequel = drawn.sequel;
+    options->backlog = drawn.backlog;
     options->anew = drawn.anew;
     options->hands |= drawn.hands;
 }

@@ -11,6 +11,8 @@ enum {
     PROMISE_WITHIN = 200, /* ticks; where `status` promises no failover by then, nobody is lost. */
     SITE_AWAY = 80,       /* ticks; for an election and a failover. */
     MOVE_MS = 1000, /* From the beginning of a recovery to the promotion, where nothing is in its way. */
+    BACKLOG_RECORDS = 50,
+    CUT_TICKS = 3000 / TICK_MS,
 };
 
 /* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
@@ -114,6 +116,65 @@ static nodeset let_local_standbys_lag(struct world *world)
     return local;
 }
 
+static void build_backlog(struct world *world, nodeset standbys)
+{
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        world->servers[i].replays_slowly = (standbys & NODE_BIT(i)) != 0;
+    }
+    (void)calm_load(world, BACKLOG_RECORDS / 2, 0);
+    (void)calm_load(world, 1, ~standbys); /* They hold the most. */
+    for (unsigned tick = 0; tick <= LOOK_EVERY; tick++) {
+        calm_tick(world, tick);
+    }
+}
+
+static void end_backlog(struct world *world)
+{
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        (void)fault_quicken_replay(world, i);
+    }
+}
+
+/* L6: all standbys have a backlog, and a short cut of the primary costs none of them its stream. */
+static void outlast_cut(struct world *world)
+{
+    const uint32_t epoch = world->truth.epoch, primary = world->truth.primary;
+    uint32_t receivers[SERVERS_MAX];
+    nodeset outdated = 0; /* They reconnect for a change of `acks`. */
+    build_backlog(world, ~NODE_BIT(primary));
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        receivers[i] = world->servers[i].receiver;
+        outdated |= world->servers[i].disk.file.has_slot != record_needs_slots(&world->truth) ? NODE_BIT(i) : 0;
+    }
+    trace(world, "--- pg%u is cut off for a moment", primary + 1);
+    (void)fault_isolate(world, HOST_OF(primary));
+    for (unsigned tick = 0; tick < 2 * CUT_TICKS; tick++) {
+        (void)(tick == CUT_TICKS && fault_connect_host(world, HOST_OF(primary)));
+        calm_tick(world, tick);
+    }
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        if (world->truth.epoch != epoch ||
+            (receivers[i] != world->servers[i].receiver && (outdated & NODE_BIT(i)) == 0)) {
+            check_failed(world, "L6: a short cut costs a failover, or pg%u its stream", i + 1);
+        }
+    }
+    end_backlog(world);
+    (void)calm_expect_peace(world);
+}
+
+/* L6: a standby that the leader would not promote gets a backlog. The move may take no longer for that. Returns the
+ * one that it would promote. */
+static unsigned let_a_standby_fall_behind(struct world *world)
+{
+    const struct core *leader = &world->controllers[world->raft.leader].core;
+    const uint32_t successor = core_switchover_candidate(leader, 0);
+    const nodeset others = core_candidates(leader) & ~NODE_BIT(successor % NODES_MAX);
+    if (successor != NO_NODE && others != 0) {
+        build_backlog(world, others & -others);
+    }
+    return successor != NO_NODE ? successor : NOBODY;
+}
+
 /* One move of a cluster that is well. */
 static void move_on(struct world *world, enum sequel how)
 {
@@ -122,6 +183,13 @@ static void move_on(struct world *world, enum sequel how)
     /* Somebody made a standby of it as it was being settled, and a deposed leader has promoted it once more (R10). */
     const bool is_off_record = world->servers[primary].was_demoted &&
                                postgres_timeline(&world->servers[primary]) != record->timeline;
+    const bool has_backlog = world->options.backlog != 0 && world->options.sites == 0 && how != SEQUEL_BLIND &&
+                             how != SEQUEL_SITE && world->servers[primary].disk.len + 3 * BACKLOG_RECORDS < WAL_MAX / 2;
+    unsigned target = NOBODY;
+    if (has_backlog) {
+        outlast_cut(world);
+        target = let_a_standby_fall_behind(world);
+    }
     const nodeset heirs = how == SEQUEL_LOSS ? let_local_standbys_lag(world) : 0;
     nodeset repaired = 0; /* Before this move. The entry that says so may come after it. */
     for (unsigned i = 0; i < world->options.servers; i++) {
@@ -131,7 +199,7 @@ static void move_on(struct world *world, enum sequel how)
     if (how == SEQUEL_SWITCHOVER || !world_can_lose(world, 1)) {
         wait_for_probes(world);
         trace(world, "--- pg%u is to hand over", primary + 1);
-        (void)operator_ask(world, REQUEST_SWITCHOVER, NOBODY, false);
+        (void)operator_ask(world, REQUEST_SWITCHOVER, target, false);
     } else {
         lose_primary(world, how);
     }
@@ -140,6 +208,7 @@ static void move_on(struct world *world, enum sequel how)
     }
     const nodeset lost = world->gone | NODE_BIT(primary);
     outlast_loss(world);
+    end_backlog(world);
     if (record->primary == primary || record->epoch != epoch + 1) {
         check_failed(world, "L4: the next epoch brings no new primary: %.150s", record->recovery.again);
     }

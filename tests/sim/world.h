@@ -36,6 +36,8 @@ enum {
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
     MOVES_MAX = 96,
+    SLOW_REPLAY_MS = 200,
+    STREAM_TIMEOUT_MS = 59000,
 };
 
 #define SYSTEM_IDENTIFIER 7300000000000000001ULL
@@ -89,6 +91,7 @@ struct options {
     uint32_t gone;      /* Who stays away for ever then (L2): enum gone. */
     uint32_t fate;      /* And how: enum fate. */
     uint32_t sequel;    /* What comes once all is well again: enum sequel. */
+    uint32_t backlog;   /* In that sequel, standbys have much to replay. */
     uint32_t anew;      /* At last the cluster is let go, specified again, and its primary moved. */
     /* People replace a server's files: 1 restore, 2 rebuild, 4 initdb, 8 also the primary's; 16: apply --force. */
     uint32_t hands;
@@ -153,6 +156,7 @@ struct walsender {   /* A walsender, as the server it runs on sees it. */
     unsigned priority; /* By that copy; 0: not listed. */
     unsigned flush;    /* As reported; 0: nothing yet. */
     unsigned reply;    /* A report on the wire; 0: none. */
+    uint64_t replied_ms;
 };
 
 struct waiter { /* A commit that waits for its standbys. */
@@ -206,6 +210,9 @@ struct server {
     bool promoting;
     bool replay_paused;
     unsigned replayed;
+    bool replays_slowly;  /* One record in SLOW_REPLAY_MS. With a backlog, both ends of its stream outlast a silence. */
+    uint64_t replayed_ms; /* When it did so last. */
+    bool has_received;    /* Since its start, so it shows how far. */
     struct settings_file loaded; /* postgresql.auto.conf as new sessions see it. */
     uint16_t list;               /* The checkpointer's copy: do commits wait at all? */
     uint8_t upstream;            /* The startup process's copies. */
@@ -294,6 +301,7 @@ struct run {
     unsigned step;
     uint64_t turn; /* Its last one; 0: it had none. */
     unsigned polls;
+    unsigned replayed; /* FREEZE: at its first look. */
     unsigned marker; /* PROVE: end of the marker. */
     bool reloaded;   /* And the checkpoint is to come that a first list needs. */
     bool admitted;   /* A rewind: a FOLLOW has ended the node's former walsenders meanwhile. */
@@ -345,6 +353,7 @@ struct marks {
     uint64_t batched;             /* Entries that were proposed together with the one before. */
     uint64_t torn_logs;           /* That a controller started with. */
     uint64_t confirmed_demotes;   /* To a leader that found the primary down. */
+    uint64_t skipped_replays;     /* By a standby that was frozen. */
     uint64_t skipped_checkpoints; /* By a primary that was halted. */
 };
 
@@ -522,6 +531,10 @@ bool postgres_reread_flag(struct world *world, unsigned at);
 /* It ends after the checkpointer has read the configuration. */
 bool postgres_checkpoint(struct world *world, unsigned at);
 bool postgres_reread_list(struct world *world, unsigned at, unsigned standby);
+/* How long its replay would take. */
+uint64_t postgres_backlog_ms(const struct server *server);
+/* Standbys that reach it reply every second, and more often than anybody looks. */
+void postgres_hear_standbys(struct world *world, unsigned at);
 bool postgres_replay(struct world *world, unsigned at);
 /* End of the last whole record within @len pieces. */
 unsigned postgres_whole(const struct files *files, unsigned len);
@@ -572,6 +585,8 @@ bool fault_exhaust_processes(struct world *world, unsigned at);
 bool fault_continue_postmaster(struct world *world, unsigned at);
 bool fault_take_connections(struct world *world, unsigned at);
 bool fault_free_connections(struct world *world, unsigned at);
+bool fault_slow_replay(struct world *world, unsigned at);
+bool fault_quicken_replay(struct world *world, unsigned at);
 bool fault_pause_replay(struct world *world, unsigned at);
 bool fault_resume_replay(struct world *world, unsigned at);
 bool fault_hold_promotion(struct world *world, unsigned at);

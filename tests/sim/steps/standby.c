@@ -22,6 +22,17 @@ static bool wake_receiver(struct server *server)
     return true;
 }
 
+/* R4: replay has advanced since the reload, and only WAL that came in this life of the server shows its end. In here a
+ * record is replayed at once, so one advance will do. */
+static bool may_read_backlog(struct run *run, const struct server *server)
+{
+    const struct timeline_history *history = &server->disk.history;
+    run->replayed = run->replayed == 0 ? server->replayed : run->replayed;
+    return run->command.may_skip && server->replayed > run->replayed && !is_idle(server) &&
+           server->receiver == 0 && server->has_received &&
+           postgres_timeline(server) == history->parts[history->n - 1].timeline;
+}
+
 /* R3, R4, from its second step on. What a paused replay ignores is enforced by the second lever. */
 int step_freeze(struct world *world, struct run *run, struct server *server, unsigned step)
 {
@@ -51,6 +62,13 @@ int step_freeze(struct world *world, struct run *run, struct server *server, uns
             return step_refuse_diverged(server, "its timeline began with another promotion");
         }
         return ++run->polls < 2 ? LOOK_AGAIN : GO_ON;
+    }
+    if (may_read_backlog(run, server) && !step_came_by_another_promotion(run, server)) {
+        const unsigned end = postgres_whole(&server->disk, server->disk.len);
+        command_result.position = (struct position){postgres_timeline(server), lsn_of(end)};
+        command_result.unwritten_bytes = lsn_of(end) - lsn_of(server->replayed);
+        world->marks.skipped_replays++;
+        return GO_ON;
     }
     run->polls = 0;
     server->disk.file.impatient = true;
