@@ -132,6 +132,9 @@ int step_reload(struct world *world, struct run *run, struct server *server)
     if (!postgres_can_store(world, server) || !postgres_reload(server)) {
         return LOOK_AGAIN;
     }
+    if (run->command.kind == COMMAND_FREEZE || run->command.kind == COMMAND_FORWARD) {
+        return GO_ON; /* They leave the proof to INSTALL and FOLLOW. */
+    }
     if (server->disk.file.unread && !run->reloaded) {
         run->reloaded = true;
         return LOOK_AGAIN;
