@@ -37,8 +37,8 @@ struct job {
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
     void (*on_try_later)(struct job *job); /* Before that, if the failure may pass. It cannot fail. */
-    enum agent_code code;        /* Of that failure. */
-    struct kept_problem problem; /* Its cause, or else the gravest warning. */
+    enum agent_code code;                  /* Of that failure. */
+    struct kept_problem problem;           /* Its cause, or else the gravest warning. */
 
     /* Set by node_locate(). */
     char data[PATH_MAX];  /* data_dir, without links */

@@ -22,7 +22,8 @@ static nodeset find_replaying(const struct core *core)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct node *node = &core->record.nodes[i];
         const struct task *freeze = &core->tasks[COMMAND_FREEZE][i];
-        const struct seen *seen = node->frozen_epoch == core->record.recovery.epoch ? view_latest(core, i) : NULL;
+        const struct seen *seen =
+            node->frozen_epoch == core->record.recovery.epoch ? view_latest(core, i) : NULL;
         const bool has_replayed = freeze->state == TASK_DONE && freeze->unwritten_bytes == 0;
         if (seen != NULL && !has_replayed && seen->observation.position.lsn < node->frozen.lsn &&
             !MUTANT("r5-replay-ignored")) {
@@ -41,7 +42,8 @@ static bool await_replay(struct core *core, struct commands *out, nodeset nodes,
                        1ULL << 32 | core->record.recovery.epoch, &command);
     }
     const struct task *task = &core->tasks[COMMAND_FREEZE][named];
-    const char *obstacle = task->failures > 0 && task->code != ERR_TIMEOUT ? task->text : core->fitness[named].obstacle;
+    const char *obstacle =
+        task->failures > 0 && task->code != ERR_TIMEOUT ? task->text : core->fitness[named].obstacle;
     return wait_because(core, .code = REASON_AWAITING_REPLAY, .subject = view_name(core, named),
                         .message = PHRASE("%s has to replay its WAL before it is promoted%s%.170s",
                                           view_name(core, named), colon_before(obstacle), obstacle),

@@ -24,7 +24,7 @@ enum link {
 
 #define CODES(...) ((const char *const[]){__VA_ARGS__, NULL})
 
-#define NODE_DOWN    REASON_PRIMARY_DOWN, REASON_STANDBY_DOWN, REASON_NODE_NOT_ANSWERING
+#define NODE_DOWN REASON_PRIMARY_DOWN, REASON_STANDBY_DOWN, REASON_NODE_NOT_ANSWERING
 #define IN_REPAIR                                                                                            \
     REASON_REPAIR_NEEDED, REASON_REPAIR_RUNNING, REASON_REPAIR_RETRYING, REASON_REPAIR_FAILED, "catching_up"
 #define HOOK_FAILS   REASON_HOOK_FAILED, REASON_HOOK_CHECK_FAILED

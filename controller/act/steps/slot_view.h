@@ -35,11 +35,11 @@ struct slot_view {
     bool in_recovery;
     uint32_t version; /* 150018 */
     uint64_t segment_bytes;
-    unsigned n_free;   /* What max_replication_slots leaves. */
-    bool is_bounded;   /* max_slot_wal_keep_size is set. */
+    unsigned n_free;     /* What max_replication_slots leaves. */
+    bool is_bounded;     /* max_slot_wal_keep_size is set. */
     uint64_t kept_bytes; /* What pg_wal may hold without any slot. */
-    uint64_t lsn;      /* Flushed on a primary, replayed on a standby. */
-    uint64_t redo_lsn; /* Of the last checkpoint. */
+    uint64_t lsn;        /* Flushed on a primary, replayed on a standby. */
+    uint64_t redo_lsn;   /* Of the last checkpoint. */
     char primary_slot_name[SLOT_NAME_SIZE];
     bool is_delayed;   /* recovery_min_apply_delay is set. */
     bool has_feedback; /* hot_standby_feedback */

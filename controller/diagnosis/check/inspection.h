@@ -26,7 +26,7 @@ struct facts {
     char missing_locale[128]; /* The first that a database needs and its host lacks; empty: none. */
     struct setting_value settings[SETTING_NR];
     struct snapshot snapshot;
-    struct slot_view slots; /* Version 0: not read. */
+    struct slot_view slots;                            /* Version 0: not read. */
     uint64_t written_bytes, written_s, retained_bytes; /* Of a primary: see slots.c. */
     bool has_archive, has_sample;
     json_t *groups; /* For each role that pg_hba.conf has to admit: itself, and those that it is in. */

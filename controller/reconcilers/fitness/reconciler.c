@@ -87,8 +87,8 @@ static const char *find_failure(const struct reconciler_host *host, const struct
 static bool is_same(const struct fitness *a, const struct fitness *b)
 {
     return a->is_impaired == b->is_impaired && a->cannot_freeze == b->cannot_freeze &&
-           a->cannot_lead == b->cannot_lead && a->is_replaying == b->is_replaying && a->replay_ms == b->replay_ms &&
-           strcmp(a->obstacle, b->obstacle) == 0;
+           a->cannot_lead == b->cannot_lead && a->is_replaying == b->is_replaying &&
+           a->replay_ms == b->replay_ms && strcmp(a->obstacle, b->obstacle) == 0;
 }
 
 static bool is_local(const struct record *record, uint32_t node)
@@ -103,7 +103,8 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
     const bool was_impaired = standby->judge.is_impaired;
     char text[TEXT_SIZE];
     const struct seen *seen = status->latest;
-    replay_measure(&standby->meter, &seen->observation, seen->at_ms - seen->observation.answer_age_ms, &standby->replay);
+    replay_measure(&standby->meter, &seen->observation, seen->at_ms - seen->observation.answer_age_ms,
+                   &standby->replay);
     const struct evidence evidence = {
         .replay = standby->replay,
         .failure = find_failure(host, core, node, &status->latest->observation, text),

@@ -77,7 +77,8 @@ void replay_measure(struct replay_meter *meter, const struct observation *seen, 
     const struct replay_sample *last = meter->n > 0 ? &meter->samples[meter->n - 1] : NULL;
     const bool went_back = last != NULL && now.replayed < last->replayed;
     /* The answers to different controllers may overtake each other. */
-    if (at_ms <= meter->seen_ms || (went_back && now.received > now.replayed && at_ms < last->at_ms + BEHIND_MS)) {
+    if (at_ms <= meter->seen_ms ||
+        (went_back && now.received > now.replayed && at_ms < last->at_ms + BEHIND_MS)) {
         return;
     }
     meter->seen_ms = at_ms;

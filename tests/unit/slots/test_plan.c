@@ -164,8 +164,11 @@ static void test_a_slot_follows_only_the_copy_of_its_node(void **state)
 {
     struct site *site = *state;
     *site_slot(site, PG1, "pgregent_pg3") = (struct slot){.name = "pgregent_pg3", .lsn = SEGMENT(90)};
-    *site_slot(site, PG1, "pg_basebackup_7") = (struct slot){
-        .name = "pg_basebackup_7", .is_active = true, .is_temporary = true, .is_clone = true, .lsn = SEGMENT(95)};
+    *site_slot(site, PG1, "pg_basebackup_7") = (struct slot){.name = "pg_basebackup_7",
+                                                             .is_active = true,
+                                                             .is_temporary = true,
+                                                             .is_clone = true,
+                                                             .lsn = SEGMENT(95)};
     assert_plan(PG1, "");
     site->world.cloning = site->world.returning = NODE_BIT(PG3);
     assert_plan(PG1, "advance pgregent_pg3 95");
