@@ -9,29 +9,6 @@
 #include "agent/backup/task.h"
 #include "agent/postmaster.h"
 
-char *pgbackrest_find_error(const struct repository *repository, const char *output,
-                            char ret_text[PHRASE_SIZE])
-{
-    const char *error = strstr(output, "ERROR: [");
-    char *text = TEXT("%s", error != NULL ? text_after(error, "]: ") : last_lines(output, 2));
-    repository_hide_secrets(repository->definition, text);
-    /* Of an answer from S3, only the status and the message say anything. */
-    const char *message = text_after(text, "<Message>");
-    char *headers = strstr(text, "*** ");
-    if (headers != NULL && strstr(text, "HTTP request failed") != NULL) {
-        text = TEXT("%.*s%.*s", (int)(headers - text), text, (int)strcspn(message, "<"), message);
-    }
-    size_t used = 0;
-    for (; *text != '\0' && used < PHRASE_SIZE - 1 && !starts_with(text, "[RETRY DETAIL"); text++) {
-        const bool is_blank = (unsigned char)*text <= ' ';
-        if (!is_blank || (used > 0 && ret_text[used - 1] != ' ')) {
-            ret_text[used++] = (char)(is_blank ? ' ' : *text);
-        }
-    }
-    ret_text[used - (used > 0 && ret_text[used - 1] == ' ')] = '\0';
-    return ret_text;
-}
-
 void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
                     struct program *program, struct problem failure)
 {
@@ -50,7 +27,8 @@ void pgbackrest_run(struct job *job, const struct repository *repository, const 
     program->arguments = NULL;
     names_release(&all);
     if (status != 0 && status != PROGRAM_STOPPED) {
-        failure.detail = PHRASE("pgBackRest: %s", pgbackrest_find_error(repository, program->output, error));
+        failure.detail =
+            PHRASE("pgBackRest: %s", store_find_error(repository->definition, program->output, error));
         job_refuse(job, failure);
     }
 }

@@ -19,8 +19,4 @@ char *pgbackrest_read(struct job *job, const struct repository *repository, cons
 /* For program.on_line with --log-level-console=detail: publishes the task's progress. @data is the phase. */
 bool pgbackrest_on_line(struct job *job, void *data, const char *line);
 
-/* The first error in @output, on one line. */
-char *pgbackrest_find_error(const struct repository *repository, const char *output,
-                            char ret_text[PHRASE_SIZE]);
-
 #endif

@@ -56,7 +56,7 @@ static bool on_line(struct job *job, void *data, const char *line)
         replay->is_promoted =
             postmaster_read(replay->scratch->data, &postmaster) && kill(postmaster.pid, SIGINT) == 0;
     } else if (strstr(line, "ERROR: [") != NULL && *replay->fetch_error == '\0') {
-        (void)pgbackrest_find_error(&replay->plan->survey.repository, line, replay->fetch_error);
+        (void)store_find_error(replay->plan->survey.repository.definition, line, replay->fetch_error);
     } else if ((starts_with(line, "FATAL:") || starts_with(line, "PANIC:")) && *replay->fatal == '\0' &&
                !starts_with(line, "FATAL:  the database system is")) {
         replay->has_run_out = strstr(line, "recovery ended before configured recovery target") != NULL;

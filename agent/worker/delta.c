@@ -46,10 +46,9 @@ static int run(struct job *job, const struct delta *delta, const char *const *ar
     names_release(&all);
     if (status != 0) {
         json_t *definition = read_definition(job);
-        repository_hide_secrets(definition, program->output);
+        (void)store_find_error(definition, strstr(program->output, "ERROR: [") != NULL ? program->output : "",
+                               error);
         json_decref(definition);
-        const char *cause = text_after(text_after(program->output, "ERROR: ["), "]: ");
-        (void)text_format(error, sizeof error, "%.*s", (int)strcspn(cause, "\n"), cause);
         (void)text_format(program->output, sizeof program->output, "%s",
                           *error != '\0' ? error : "pgBackRest did not finish");
     }

@@ -50,6 +50,28 @@ static void put_secret(struct job *job, const char *path, const char *text)
     }
 }
 
+char *store_find_error(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE])
+{
+    const char *error = strstr(output, "ERROR: [");
+    char *text = TEXT("%s", error != NULL ? text_after(error, "]: ") : last_lines(output, 2));
+    repository_hide_secrets(definition, text);
+    /* Of an answer from S3, only the status and the message say anything. */
+    const char *message = text_after(text, "<Message>");
+    char *headers = strstr(text, "*** ");
+    if (headers != NULL && strstr(text, "HTTP request failed") != NULL) {
+        text = TEXT("%.*s%.*s", (int)(headers - text), text, (int)strcspn(message, "<"), message);
+    }
+    size_t used = 0;
+    for (; *text != '\0' && used < PHRASE_SIZE - 1 && !starts_with(text, "[RETRY DETAIL"); text++) {
+        const bool is_blank = (unsigned char)*text <= ' ';
+        if (!is_blank || (used > 0 && ret_text[used - 1] != ' ')) {
+            ret_text[used++] = (char)(is_blank ? ' ' : *text);
+        }
+    }
+    ret_text[used - (used > 0 && ret_text[used - 1] == ' ')] = '\0';
+    return ret_text;
+}
+
 /* --- From another agent */
 
 static void on_fetched(struct agent_call *call)

@@ -14,6 +14,9 @@ struct repository {
 /* NULL unless the file of @id is there and has that id. */
 json_t *store_read_definition(const struct agent_config *config, const char *id);
 
+/* The first error in pgBackRest's @output, or else its last lines: on one line, and without the keys of @definition. */
+char *store_find_error(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE]);
+
 /* The one that the job's arguments name. It is fetched from their source if this host lacks it. */
 void store_open_repository(struct job *job, struct repository *ret_repository);
 

@@ -10,6 +10,7 @@
 #include "agent/settings.h"
 #include "agent/worker/primary.h"
 #include "agent/worker/server.h"
+#include "agent/worker/store.h"
 #include "agent/worker/wal.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -142,7 +143,7 @@ static char *compose_script(const struct job *job, const char *command, const ch
 static int run_source(struct job *job, const json_t *source, const char *name, const char *path,
                       char ret_error[PHRASE_SIZE])
 {
-    char script[PATH_MAX];
+    char script[PATH_MAX], error[PHRASE_SIZE];
     const char *stanza = json_text_at(source, "stanza"), *draft = TEXT("%s.%d", path, getpid());
     /* pgBackRest finds the archive by pg_control, which a repair may have moved out. */
     const char *data = path_exists(TEXT("%s/global/pg_control", job->data))       ? job->data
@@ -168,14 +169,12 @@ static int run_source(struct job *job, const json_t *source, const char *name, c
         return 0;
     }
     json_t *definition = load_repository(job);
-    repository_hide_secrets(definition, program.output);
+    const char *said = store_find_error(definition, program.output, error);
     json_decref(definition);
-    const char *said = strstr(program.output, "ERROR: [");
-    said = said != NULL ? text_after(said, "]: ") : last_lines(program.output, 1);
-    said = status == PROGRAM_STOPPED ? "nothing has arrived for a minute"
-           : *said == '\0'           ? "the command failed without a message"
-                                     : said;
-    (void)text_format(ret_error, PHRASE_SIZE, "%s: %.*s", name, (int)strcspn(said, "\n"), said);
+    (void)text_format(ret_error, PHRASE_SIZE, "%s: %s", name,
+                      status == PROGRAM_STOPPED ? "nothing has arrived for a minute"
+                      : *said == '\0'           ? "the command failed without a message"
+                                                : said);
     (void)unlink(draft);
     return status;
 }
