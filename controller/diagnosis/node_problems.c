@@ -219,6 +219,13 @@ static void report_not_streaming(struct report *report, uint32_t slot, const str
                     .detail =
                         "After a failover or switchover this can last as long as recovery_min_apply_delay.",
                     .hint = PHRASE("If it lasts longer, read the PostgreSQL log on %s.", name)));
+    } else if (report->core->fitness[slot].is_replaying && seen->receive_lsn > seen->position.lsn) {
+        add(report, REPORT_WARNING, slot,
+            PROBLEM(.code = REASON_STANDBY_NOT_STREAMING,
+                    .message = PHRASE("standby %s is not streaming from %s", name, primary),
+                    .detail = PHRASE("It connects when it has replayed the %llu MB of WAL that it holds.",
+                                     (unsigned long long)(seen->receive_lsn - seen->position.lsn) >> 20),
+                    .hint = PHRASE("Follow it with \"pgregent status %s --wait\".", report->cluster)));
     } else {
         add_because(report, REPORT_WARNING, slot,
                     PROBLEM(.code = REASON_STANDBY_NOT_STREAMING,
