@@ -38,6 +38,7 @@ def test_short_cuts_cost_no_stream_and_a_failover_waits_for_one_replay(lab):
             db1.power_off()
         client.wait_write(other_than=db1.address)
         assert db2.status()["primary"] == "db2" and db3.value(BACKLOG) > 1e6
+        wait_for(lambda: "when it has replayed" in db2.run("pgregent status", expect=None), "status says why")
     lab.heal()
     db1.power_on()
     site.wait_healthy(can_fail_over=True)
@@ -65,4 +66,19 @@ def test_lost_standby_is_given_up_in_time_with_or_without_a_backlog(lab):
         assert db3.value(RECEIVER) == receiver
     db2.run(f"systemctl start {db2.unit}")
     site.wait_healthy(can_fail_over=True)
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_short_sender_timeout_of_an_earlier_release_is_lengthened(lab):
+    site = Installation(lab)
+    db3 = site.machines[2]
+    site.client(direct=True)
+    site.wait_healthy(can_fail_over=True)
+    before = db3.value("SHOW primary_conninfo")
+    with site.stopped(db3):
+        db3.run(f"sed -i s/wal_sender_timeout=1min/wal_sender_timeout=5s/ {db3.data}/postgresql.auto.conf;"
+                f"grep timeout=5s {db3.data}/postgresql.auto.conf")
+    wait_for(lambda: db3.value("SHOW primary_conninfo") == before, "db3 has the long timeout")
+    assert site.wait_healthy(can_fail_over=True) is site.machines[0] and not site.history()
     assert site.verdict().sound

@@ -239,11 +239,6 @@ bool conninfo_compose(const struct record *record, const struct settings *before
 {
     struct pg_conninfo conninfo = {0}, login;
     (void)find_login(&record->settings, before, own, &login);
-    /* As `init` and the guides wrote it up to 0.4.0. It would cost a standby with a backlog its stream. */
-    if (strcmp(get(&login, "options"), "-c wal_sender_timeout=5s") == 0 ||
-        strcmp(get(&login, "options"), "-cwal_sender_timeout=5s") == 0) {
-        set(&login, "options", "-c wal_sender_timeout=1min");
-    }
     set_address(&conninfo, &record->nodes[upstream].spec);
     return format_with_login(&conninfo, &login, name, ret_text, size);
 }

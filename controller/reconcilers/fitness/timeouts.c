@@ -3,19 +3,50 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/pg_conninfo.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/claim.h"
+#include "controller/act/steps/configure.h"
 #include "controller/act/steps/notes.h"
 #include "controller/act/steps/upstream.h"
 #include "controller/core/status.h"
 
 enum { BACKLOG_MS = 1000, DEADLINE_MS = 3000, RETRY_MS = 5000 };
 
+/* Up to 0.4.0, `init` and the guides gave a standby's WAL sender 5 s. The change makes the standby reconnect, so it waits
+ * until there is little to replay. Its address, its name and its stamp stay. */
+static void run_lengthen_sender_timeout(struct action *action, int step)
+{
+    enum { START, SEEN, DONE };
+    const struct setting_value *settings = action->notes->settings;
+    struct pg_conninfo conninfo;
+    char text[CONNINFO_SIZE];
+    const char *options = pg_conninfo_parse(settings[SETTING_PRIMARY_CONNINFO].value, &conninfo)
+                              ? pg_conninfo_get(&conninfo, "options")
+                              : NULL;
+    if (step == DONE || options == NULL ||
+        (strcmp(options, "-c wal_sender_timeout=5s") != 0 &&
+         strcmp(options, "-cwal_sender_timeout=5s") != 0) ||
+        !pg_conninfo_set(&conninfo, "options", "-c wal_sender_timeout=1min") ||
+        !pg_conninfo_format(&conninfo, text, sizeof text)) {
+        action_return(action);
+    } else if (step == START) {
+        action_ask(action, action->server->session, SEEN,
+                   "SELECT pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn() < 16 << 20");
+    } else if (!action_true(action, 0, 0)) {
+        action_fail(action, ERR_TIMEOUT, "it has WAL to replay");
+    } else {
+        want(action, SETTING_PRIMARY_CONNINFO, text);
+        want(action, SETTING_STAMP, settings[SETTING_STAMP].value);
+        action_call(action, run_write, DONE);
+    }
+}
+
 /* Any other value is a freeze's, or that of a delayed standby. */
 static void run_set_timeout(struct action *action, int step)
 {
-    enum { START, CLAIMED, WRITTEN, DONE };
+    enum { START, CLAIMED, WRITTEN, RELOADED, DONE };
     const struct setting_value *timeout = &action->notes->settings[SETTING_WAL_RECEIVER_TIMEOUT];
     const bool is_long = ((const struct timeouts *)action->data)->sets_long;
     switch (step) {
@@ -31,9 +62,16 @@ static void run_set_timeout(struct action *action, int step)
         }
         return;
     case WRITTEN:
-        action_ask(action, action->server->session, DONE,
+        action_ask(action, action->server->session, RELOADED,
                    "SELECT pg_reload_conf() WHERE current_setting('wal_receiver_timeout') = '%s'",
                    is_long ? RECEIVER_TIMEOUT : BACKLOG_RECEIVER_TIMEOUT);
+        return;
+    case RELOADED:
+        if (is_long) {
+            action_return(action);
+        } else {
+            action_call(action, run_lengthen_sender_timeout, DONE);
+        }
         return;
     case DONE: action_return(action); return;
     default: return;
