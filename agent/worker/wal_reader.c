@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "agent/worker/catalog.h"
 #include "agent/worker/wal.h"
 #include "agent/worker/wal_archive.h"
 #include "base/json_stream.h"
@@ -45,12 +46,11 @@ bool wal_reader_admits(const char *history, uint32_t timeline, uint32_t of, uint
 /* The timeline is 0 unless @name is that of a segment. */
 static struct position parse_name(const char *name, uint64_t segment_bytes)
 {
-    if (strlen(name) != SEGMENT_NAME_SIZE - 1 || name[strspn(name, "0123456789ABCDEF")] != '\0') {
-        return (struct position){0};
-    }
-    return (struct position){(uint32_t)strtoul(TEXT("%.8s", name), NULL, 16),
-                             (strtoull(TEXT("%.8s", name + 8), NULL, 16) << 32) +
-                                 strtoull(name + 16, NULL, 16) * segment_bytes};
+    struct position start;
+    const bool is_segment =
+        strlen(name) == SEGMENT_NAME_SIZE - 1 &&
+        catalog_parse_segment(&(struct catalog){.segment_bytes = segment_bytes}, name, &start);
+    return is_segment ? start : (struct position){0};
 }
 
 static bool admits(const struct reader *reader, struct position at)
