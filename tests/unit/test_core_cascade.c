@@ -15,7 +15,7 @@ static void replicate_from(struct node_spec *node, const char *upstream)
 {
     node->sync = false;
     node->promote = PROMOTE_NEVER;
-    (void)snprintf(node->replicate_from, NAME_SIZE, "%s", upstream);
+    (void)memmove(node->replicate_from, upstream, strlen(upstream) + 1);
 }
 
 /* pg4 is to stream from pg3, and pg5 from pg4. */
