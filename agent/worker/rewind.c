@@ -485,8 +485,8 @@ static bool try_rewind(struct rejoin *rejoin, const struct unrecovered *control,
     return rejoin->has_plan;
 }
 
-/* @is_unrecovered: there was no crash recovery. */
-static void install_rewound(struct rejoin *rejoin, const char *output, bool is_unrecovered)
+/* @control is NULL after a crash recovery. */
+static void install_rewound(struct rejoin *rejoin, const char *output, const struct unrecovered *control)
 {
     struct job *job = rejoin->job;
     struct supply rewound = rejoin->supply;
@@ -496,12 +496,11 @@ static void install_rewound(struct rejoin *rejoin, const char *output, bool is_u
     const struct position parted = position_after(output, "diverged at WAL location ");
     job_step(job, "rewind.copied");
     remove_later_timelines(rejoin, &rewound.wal);
+    if (control != NULL) {
+        unrecovered_relabel(job, &rewound.wal, control);
+    }
     if (parted.lsn != rejoin->fork.lsn || !backup_label_read(old, &label)) {
         refuse_undiverged(job);
-    }
-    /* The crash came between that record and the update of pg_control. A recovery since may have put older pages back. */
-    if (is_unrecovered && label.checkpoint_lsn > rewound.wal.checkpoint_lsn) {
-        job_ask_for_clone(job, "crashed at the end of a checkpoint" NEEDS_CLONE);
     }
     if (!complete_wal(&rewound, &label, parted.lsn)) {
         refuse_for_wal(rejoin);
@@ -561,7 +560,7 @@ static void rewind_files(struct rejoin *rejoin)
     choose_segments(rejoin, source_redo_lsn < redo_lsn ? source_redo_lsn : redo_lsn, last_lsn);
     if (unrecovered_prepare(job, &supply->wal, rejoin->fork, &control) &&
         try_rewind(rejoin, &control, &program)) {
-        install_rewound(rejoin, program.output, true);
+        install_rewound(rejoin, program.output, &control);
         return;
     }
     if (rejoin->state != CONTROL_SHUT_DOWN) {
@@ -582,7 +581,7 @@ static void rewind_files(struct rejoin *rejoin)
     if (!try_rewind(rejoin, NULL, &program)) {
         wait_or_ask_for_clone(job, program.output);
     }
-    install_rewound(rejoin, program.output, false);
+    install_rewound(rejoin, program.output, NULL);
 }
 
 /* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed

@@ -75,6 +75,42 @@ def test_a_primary_without_power_is_rewound_without_crash_recovery_or_retained_w
 
 
 @pytest.mark.versions
+def test_a_primary_that_loses_power_before_its_first_checkpoint_replays_from_its_restartpoint():
+    """Its WAL has a later checkpoint, of its own former primary, for which it has not written its buffers."""
+    with Lab(disks=True) as lab:
+        try:
+            pg1, pg2, pg3 = postgres.cluster(lab)
+        except OSError as failure:
+            pytest.skip(f"this machine gives us no disks: {failure}")
+        pg1.sql("CREATE TABLE accounts AS SELECT generate_series(1, 50000) AS id, 0 AS n; CREATE INDEX ON accounts (n)")
+        pg1.sql("CHECKPOINT")
+        catch_up(pg2, pg1)
+        pg2.sql("CHECKPOINT")
+        pg2.host.disk.sync()
+        os.kill(pg2.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"), signal.SIGSTOP)
+        pg1.sql("UPDATE accounts SET n = n + 1 WHERE id % 7 = 0")
+        switch(pg1, 1)
+        pg1.sql("CHECKPOINT")
+        pg3.configure(primary_conninfo=postgres.standby_source(lab, pg2, "pg3"))
+        catch_up(pg2, pg1)
+        catch_up(pg3, pg1)
+        pg1.kill()
+        pg2.sql("SELECT pg_promote()")
+        pg2.sql(f"{LOCAL}CREATE TABLE later AS SELECT 1")
+        catch_up(pg3, pg2)
+        pg3.configure(primary_conninfo="")
+        wait_for(lambda: not pg3.value("SELECT count(*) FROM pg_stat_wal_receiver"), "it is detached")
+        pg2.sql(f"{LOCAL}CREATE TABLE lost ()")
+        with pg2.host.without_power():
+            promote(pg3)
+        programs, log = watch_programs(lab)
+        assert act(pg2, "rejoin", 3, pg3, PGREGENT_NODE_BIN_DIR=programs) == 0
+        assert_follows(pg2, pg3, 3)
+        assert ("--single" in log.read_text()) == (int(postgres.version()) < 14)
+        assert [pg2.sql(query) for query in (DIGEST, INDEXED)] == [pg3.sql(query) for query in (DIGEST, INDEXED)]
+
+
+@pytest.mark.versions
 @pytest.mark.on_request
 @pytest.mark.parametrize("before_rewind", ["", "unset LD_PRELOAD"], ids=["no slot", "no filter"])
 def test_a_rewind_brings_the_wal_that_nothing_holds(servers, lab, before_rewind):
