@@ -79,6 +79,7 @@ json_t *agent_hook_compose_arguments(const struct hook_context *context, const s
     }
     if (context->is_handing_over) {
         (void)json_object_set_new(arguments, "answers_early", json_true());
+        (void)json_object_set_new(arguments, "switchover_used_ms", json_integer(context->switchover_used_ms));
     }
     if (context->skips_checkpoint) {
         (void)json_object_set_new(arguments, "skips_checkpoint", json_true());

@@ -54,6 +54,7 @@ struct hook_context {
     uint64_t switchover_deadline_ms;
     /* `demote`, for agents: a standby is to take over, and the shutdown is to skip its checkpoint. */
     bool is_handing_over, skips_checkpoint;
+    int64_t switchover_used_ms;    /* Of its deadline, by the pause hooks. */
     bool is_asynchronous;          /* The primary may have acknowledged commits that no standby has. */
     const char *const *configured; /* "NAME=value" from the configuration file's `env`, NULL at the end. */
 };

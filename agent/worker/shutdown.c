@@ -16,6 +16,7 @@
 #include "agent/worker/wal.h"
 #include "base/clock.h"
 #include "cluster/progress.h"
+#include "cluster/switchover.h"
 #include "vip/message.h"
 #include "base/json_stream.h"
 
@@ -26,7 +27,6 @@ enum {
     LOOK_EVERY_MS = 100,
     AFTER_CHECKPOINT_MS = 1000,
     DEFAULT_DEMOTE_MS = 10000,
-    PROMOTION_MS = 10000, /* At most, of a switchover's deadline, for all but the shutdown. */
     WATCH_MS = 2000,
     TITLE_SIZE = 256,
 };
@@ -193,13 +193,11 @@ static bool answers_early(const struct job *job)
     return json_is_true(json_object_get(job->arguments, "answers_early"));
 }
 
-/* How far into a shutdown the archiver may work on its file. A switchover has to reach its promotion 4 s before its
- * deadline, or within half of a short one (controller/core/switchover.c). */
+/* How far into a shutdown the archiver may work on its file. A switchover has to reach its promotion in time. */
 static uint64_t archiver_limit_ms(uint64_t budget_ms)
 {
-    enum { ROLL_BACK_MS = 4000 };
     const uint64_t most_ms = budget_ms * 3 / 4;
-    return most_ms - least(ROLL_BACK_MS, most_ms - budget_ms / 3);
+    return most_ms - least(SWITCHOVER_ROLL_BACK_MS, most_ms - budget_ms / 3);
 }
 
 /* A `demote` that has delivered the WAL leaves a receipt, in case its leader dies. Losing it costs a rollback. */
@@ -258,7 +256,8 @@ static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64
     uint64_t begin = signalled_ms, next = FIRST_LOOK_MS, checkpointed = 0;
     bool has_held = false;
     for (; process_runs_in(postmaster, job->data); uv_sleep(2)) {
-        uint64_t waited = clock_now_ms() - begin, limit = budget_ms / 2;
+        uint64_t waited = clock_now_ms() - begin,
+                 limit = least(budget_ms / 2, cut_ms != 0 ? cut_ms : budget_ms);
         if (answers_early(job) && has_delivered_wal(job, &senders)) {
             report_delivery(job);
         }
@@ -383,13 +382,17 @@ static bool send_last_wal(struct job *job, uint64_t budget_ms, int signal)
     return is_sent;
 }
 
-/* For await_shutdown(). An older controller does not say what the shutdown is for, and waits no longer than its timeout. */
-static uint64_t find_cut_ms(const struct job *job, uint64_t budget_ms, bool may_lose_commits)
+/* For await_shutdown(), after @used_ms of this job. A third of the time is left for the promotion, because a rollback would
+ * wait for crash recovery. An older controller does not say what the shutdown is for, and waits no longer than its timeout. */
+static uint64_t find_cut_ms(const struct job *job, uint64_t budget_ms, uint64_t used_ms,
+                            bool may_lose_commits)
 {
+    const uint64_t cut_ms = switchover_time_to_promote_ms(budget_ms) * 2 / 3;
+    used_ms += json_count_at(job->arguments, "switchover_used_ms");
     if (!job_reports_progress(job)) {
         return least(budget_ms, job_remaining_ms(job)) / 2;
     }
-    return !answers_early(job) || may_lose_commits ? 0 : budget_ms - least(budget_ms / 2, PROMOTION_MS);
+    return !answers_early(job) || may_lose_commits ? 0 : cut_ms - least(used_ms, cut_ms * 3 / 4);
 }
 
 /* A shutdown that was cut short may have kept WAL from the standbys. That loses no acknowledged commit unless
@@ -414,8 +417,9 @@ void verb_demote(struct job *job)
     /* Once the standbys have all WAL, an asynchronous switchover need not outwait a slow checkpoint either. */
     const bool may_lose_commits = is_asynchronous(job) && !(answers_early(job) && job_reports_progress(job) &&
                                                             send_last_wal(job, budget_ms, SIGINT));
-    budget_ms -= least(clock_now_ms() - begin, budget_ms / 2);
-    struct obstacles obstacles = stop(job, budget_ms, find_cut_ms(job, budget_ms, may_lose_commits));
+    const uint64_t used_ms = clock_now_ms() - begin;
+    struct obstacles obstacles = stop(job, budget_ms - least(used_ms, budget_ms / 2),
+                                      find_cut_ms(job, budget_ms, used_ms, may_lose_commits));
     bool is_escalated = *obstacles.titles != '\0';
     const char *cause = TEXT("%s%.100s", is_escalated ? " because of " : "", obstacles.titles);
     if (has_checkpointed(job) && !obstacles.has_walsender) {

@@ -2,14 +2,10 @@
 
 #include "cluster/hook_config.h"
 #include "cluster/skip_list.h"
+#include "cluster/switchover.h"
 #include "controller/core/recovery.h"
 
 /* Rows 310 – 314: a planned move stops the writes first, and can be rolled back until the promotion. */
-
-enum {
-    /* Of a switchover's deadline, kept for the way back: the old primary has to be writable by then. */
-    ROLL_BACK_MS = 4000,
-};
 
 /* The primary's host stops it in any case, so a rollback would only lead to a failover. */
 static bool is_for_stop(const struct core *core)
@@ -25,7 +21,7 @@ static uint64_t time_to_promote_ms(const struct core *core)
     if (is_for_stop(core)) {
         return settings->pause_deadline_ms + deadline_ms;
     }
-    return deadline_ms > 2 * ROLL_BACK_MS ? deadline_ms - ROLL_BACK_MS : deadline_ms / 2;
+    return switchover_time_to_promote_ms(deadline_ms);
 }
 
 /* No rule depends on the pause: clients that are not held lose their connections. */

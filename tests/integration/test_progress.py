@@ -115,13 +115,28 @@ def test_a_checkpoint_without_progress_is_given_up(make):
 
 
 @pytest.mark.on_request
-def test_an_asynchronous_switchover_keeps_its_deadline_with_a_slow_shutdown(make):
-    cluster = make(durability={"acks": 0})
+def test_a_slow_shutdown_leaves_time_for_the_promotion(make):
+    """The switchover would be rolled back after half of this deadline."""
+    cluster = make()
     old = cluster.primary
     make_dirty(old, "UNLOGGED")
     with taking(60, old):
-        cluster.group.cli("switchover", CLUSTER)
-    assert cluster.primary is not old
+        cluster.group.cli("switchover", CLUSTER, "--deadline", "8s")
+    assert cluster.primary is not old and crashes(old) == 1
+    cluster.judge()
+
+
+@pytest.mark.on_request
+def test_an_asynchronous_switchover_keeps_its_deadline_with_a_slow_shutdown(make):
+    cluster = make(durability={"acks": 0})
+    for server in cluster.servers:
+        server.configure(max_prepared_transactions=0)  # From 17 on, the agent would spare them a crash recovery.
+    cluster.group.cli("restart", CLUSTER, "--yes")
+    old = cluster.primary
+    make_dirty(old, "UNLOGGED")
+    with taking(60, old):
+        cluster.group.cli("switchover", CLUSTER, "--deadline", "10s")
+    assert cluster.primary is not old and crashes(old) == 1
     cluster.judge()
 
 

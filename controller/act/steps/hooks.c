@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/mutant.h"
@@ -432,6 +433,7 @@ static int start_run(struct hook_job *job, const struct repair *repair)
         .switchover_deadline_ms = switchover_deadline_ms(job),
         .is_handing_over = action->command.kind == COMMAND_HALT && !record->recovery.restarts,
         .skips_checkpoint = action->command.kind == COMMAND_HALT && record->recovery.skips_checkpoint,
+        .switchover_used_ms = clock_wall_ms() - record->recovery.step_time_ms[STEP_BEGUN],
         .is_asynchronous = is_asynchronous(record),
         .configured = configured,
     };
