@@ -136,7 +136,7 @@ def test_an_asynchronous_switchover_keeps_its_deadline_with_a_slow_shutdown(make
     make_dirty(old, "UNLOGGED")
     with taking(60, old):
         cluster.group.cli("switchover", CLUSTER, "--deadline", "10s")
-    assert cluster.primary is not old and crashes(old) == 1
+    assert cluster.primary is not old and "did not shut down cleanly" in (old.host.directory / "agent.log").read_text()
     cluster.judge()
 
 
