@@ -4,7 +4,7 @@ import pytest
 from lab.heavy import HEAVY_EVENTS, HeavyInstallation
 
 
-@pytest.mark.on_request
+@pytest.mark.needs("package")
 @pytest.mark.timeout(900)
 def test_heavy_cluster_heals_after_a_short_cut_and_a_power_failure(lab):
     with HeavyInstallation(lab, has_backups=True) as site:
