@@ -737,6 +737,9 @@ void verb_rejoin(struct job *job)
         return;
     }
     job_progress(job, "starting", 0, 0);
+    /* A rewound server replays up to the primary's insert position. At the start of a page that is beyond the last record,
+     * and an idle primary would write no other. This commit waits for no standby. */
+    free(primary_ask(job, &rejoin.primary, "SELECT pg_current_xact_id()"));
     enum start_outcome outcome = server_try_start(job, &reason);
     if (outcome == START_UNRECOVERABLE) {
         job_ask_for_clone(job, "cannot recover from its files" NEEDS_CLONE);

@@ -112,6 +112,24 @@ def test_a_primary_that_loses_power_before_its_first_checkpoint_replays_from_its
 
 @pytest.mark.versions
 @pytest.mark.on_request
+def test_a_rewound_node_starts_although_the_primary_is_idle_at_the_start_of_a_segment(servers):
+    pg1, pg2, pg3 = servers
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    pg2.sql("VACUUM FREEZE")  # Or the queries of pg_rewind would write hint bits to the WAL.
+    pg2.configure(autovacuum="off")
+    writer = pg2.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'")
+    os.kill(writer, signal.SIGSTOP)
+    pg2.sql("SELECT pg_switch_wal()")
+    try:
+        assert act(pg1, "rejoin", 2, pg2) == 0
+    finally:
+        os.kill(writer, signal.SIGCONT)
+    assert_follows(pg1, pg2, 2)
+
+
+@pytest.mark.versions
+@pytest.mark.on_request
 @pytest.mark.parametrize("before_rewind", ["", "unset LD_PRELOAD"], ids=["no slot", "no filter"])
 def test_a_rewind_brings_the_wal_that_nothing_holds(servers, lab, before_rewind):
     pg1, pg2, pg3 = servers
