@@ -315,13 +315,14 @@ struct attempt {
     bool has_backup, has_standby; /* That were not tried yet. */
 };
 
-/* A node that still has that stamp has not been attached since, so the backup may be the cause. */
+/* A node that still has that stamp has not been attached since. Unless the primary has changed, the backup may be the cause. */
 static bool was_restored_in_vain(const struct job *job)
 {
     char restored[STAMP_SIZE], stamp[SETTING_VALUE_SIZE];
     return *file_head(TEXT("%s/" RESTORED_STAMP, job->config->state_dir), restored, sizeof restored) !=
                '\0' &&
-           strcmp(restored, settings_find(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp)) == 0;
+           strcmp(restored, settings_find(TEXT("%s/" AUTO_CONF, job->data), "pgregent.stamp", stamp)) == 0 &&
+           settings_read_stamp(job->data).epoch == job->stamp.epoch;
 }
 
 static enum way choose_way(struct job *job, struct attempt *attempt, bool is_verified)

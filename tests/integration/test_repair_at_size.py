@@ -18,6 +18,11 @@ case "$*" in *" restore "*) ;; *) exec /usr/bin/pgbackrest "$@" ;; esac
 exec sleep 600
 """
 
+# A restored server that takes long to start.
+SLOW_START = """[Service]
+ExecStartPre=sh -c 'test -e /tmp/half || { touch /tmp/half; sleep 600; }'
+"""
+
 
 def read_log(machine):
     return machine.run("journalctl -u pgregent-agent -o cat")
@@ -87,6 +92,20 @@ def test_a_restore_goes_on_after_a_reboot_and_a_switchover_and_gives_way_if_it_i
     reclone(site, db3)
     assert "using pg_basebackup instead of the backup" in read_log(db3)
     assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_a_finished_restore_is_not_blamed_for_a_change_of_the_primary(lab):
+    site = BackedUp(lab)
+    _, db2, db3 = site.machines
+    site.set_up("--prove-every 0")
+    db3.run(f"d=/run/systemd/system/{db3.unit}.service.d; mkdir $d; cat >$d/slow.conf; systemctl daemon-reload", SLOW_START)
+    site.cli("node reclone main db3 --yes")
+    wait_for(db3.path("/tmp/half").exists, "the restored server is being started", timeout=60)
+    with site.without_power(db3):
+        site.cli("switchover main --to db2 --yes")
+    assert site.wait_healthy(can_fail_over=True, timeout=120) is db2
+    assert "pg_basebackup" not in read_log(db3)
 
 
 @pytest.mark.on_request
