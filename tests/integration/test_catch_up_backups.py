@@ -35,6 +35,7 @@ def test_a_standby_that_missed_a_switchover_waits_for_the_repository_and_catches
         write_wal(db2, 10)
         db3.run("mount -t tmpfs tmpfs /srv/backups")
     site.wait_status(lambda status: "cannot read the WAL archive" in str(status["problems"]), "status says so")
+    assert "setting_would_be_reset" not in site.cli("check --output json", expect=None)
     db3.run("umount /srv/backups")
     site.wait_healthy(can_fail_over=True)
     db3.run(f"test {db3.data}/base/1/1259 -ef /var/lib/postgresql/witness")

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/reasons.h"
+#include "controller/act/steps/catch_up.h"
 #include "controller/act/steps/configure.h"
 #include "controller/act/steps/settings.h"
 #include "controller/diagnosis/snapshot/value.h"
@@ -346,7 +347,8 @@ static enum outcome lose_nothing(struct files files)
     }
     for (size_t i = 0; i < sizeof replaced / sizeof replaced[0]; i++) {
         const struct file_line line = snapshot_line(files.snapshot, replaced[i][0]);
-        if (line_is_from_alter_system(line) && !(is_adopted && strcmp(line.value, replaced[i][1]) == 0)) {
+        const bool is_own = strcmp(line.value, replaced[i][1]) == 0 || is_archive_reader(line.value);
+        if (line_is_from_alter_system(line) && !(is_adopted && is_own)) {
             return UNMET;
         }
     }
