@@ -3,6 +3,7 @@
 
 #include "cluster/agent_protocol.h"
 #include "cluster/archive_reader.h"
+#include "cluster/progress.h"
 #include "controller/core/hold.h"
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
@@ -281,12 +282,13 @@ static bool was_copied_by_hand(const struct core *core, uint32_t node)
            strcmp(stamp.node, view_name(core, record_acting_primary(&core->record))) == 0;
 }
 
-bool core_repair_has_reached_agent(const struct core *core, uint32_t node)
+bool core_repair_has_got_further(const struct core *core, uint32_t node)
 {
     enum { CONNECT_MS = 1000 }; /* A host that answers refuses the connection sooner. */
     const struct task *task = &core->tasks[COMMAND_REJOIN][node];
-    return task->state == TASK_RUNNING && core->now_ms - task->started_ms > CONNECT_MS &&
-           strcmp(core_task_failure(core, task).code, REASON_AGENT_UNREACHABLE) == 0;
+    const bool lacked_agent = strcmp(core_task_failure(core, task).code, REASON_AGENT_UNREACHABLE) == 0;
+    return task->state == TASK_RUNNING &&
+           core->now_ms - task->started_ms > (lacked_agent ? CONNECT_MS : PROGRESS_STALL_MS);
 }
 
 static bool rejoin(struct core *core, struct commands *out)
@@ -382,7 +384,7 @@ static bool rejoin(struct core *core, struct commands *out)
             (void)wait_because(
                 core, .code = REASON_REPAIR_NEEDED, .subject = view_name(core, i),
                 .message = PHRASE("%s can be repaired only when its host answers again", view_name(core, i)));
-        } else if (last->failures > 0 && !core_repair_has_reached_agent(core, i)) { /* Also during a retry. */
+        } else if (last->failures > 0 && !core_repair_has_got_further(core, i)) { /* Also during a retry. */
             (void)reason_wait_for(
                 core, last,
                 PROBLEM(.code = "repair_failed", .subject = view_name(core, i),

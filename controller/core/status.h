@@ -14,8 +14,8 @@ bool core_host_is_silent(const struct core *core, uint32_t node);
 #define CLONES_IN_VAIN "two clones in a row did not lead to streaming"
 bool core_has_given_up_cloning(const struct core *core, uint32_t node);
 
-/* The last attempt at the node's repair found no agent, and the running one has: that failure is no news any more. */
-bool core_repair_has_reached_agent(const struct core *core, uint32_t node);
+/* The running attempt at the node's repair has lasted too long to fail like the last one, whose hint would now mislead. */
+bool core_repair_has_got_further(const struct core *core, uint32_t node);
 
 /* What keeps new sessions from @node, if a majority of the controllers reports an obstacle: the report of the one that
  * has seen it for longest. NULL: none does. */

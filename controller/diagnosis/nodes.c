@@ -197,7 +197,7 @@ enum repair node_repair(const struct core *core, uint32_t slot, const char **ret
     }
     /* A retry counts as running once it has lasted longer than the failures that come at once. */
     bool is_running =
-        task->state == TASK_RUNNING && (task->failures == 0 || core_repair_has_reached_agent(core, slot) ||
+        task->state == TASK_RUNNING && (task->failures == 0 || core_repair_has_got_further(core, slot) ||
                                         core->now_ms - task->started_ms > RETRY_PROVES_MS);
     if (!is_running && task->failures > 0) {
         *ret_failure = task->text;

@@ -482,8 +482,10 @@ static void test_row_630_says_why_a_repair_fails(void **state)
     pass(w, 1000);
     expect_reason(w, "pg3 has to be re-cloned, and the last attempt failed: it refuses");
     w->stuck = COMMAND_REJOIN;
-    pass(w, 60000);
+    pass(w, 30000);
     expect_reason(w, "pg3 is being re-cloned again; the attempt before this one failed");
+    pass(w, 40000);
+    assert_null(strstr(w->core.reason, "failed"));
 }
 
 /* Each has the stamp that the primary got. */
