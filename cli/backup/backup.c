@@ -54,7 +54,7 @@ static int look(struct following *following, json_t *cluster)
                 PROBLEM(.message = "no standby could take the backup, so the primary did",
                         .detail = text_of(last, "remark"),
                         .hint =
-                            "If that recurs, check that the standbys reach port 7435 of the primary, and have the same version of pgBackRest."));
+                            "That is expected until a new primary has completed a checkpoint. Otherwise check that the standbys reach its port 7435, and have the same version of pgBackRest."));
         }
         return json_is_object(problem) && !is_survey ? complain_of(EXIT_FAILED, problem_decode(problem))
                                                      : EXIT_DONE;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "base/units.h"
 
 enum {
@@ -103,7 +104,8 @@ void replay_measure(struct replay_meter *meter, const struct observation *seen, 
         ret_outlook->state = REPLAY_HELD;
         ret_outlook->is_held_by_session = hold->is_session;
         ret_outlook->ms = backlog / HELD_BYTES_PER_MS;
-        (void)snprintf(text, TEXT_SIZE, "its replay %s, with %s of WAL to go", hold->text, size);
+        (void)snprintf(text, TEXT_SIZE, "its replay %s%s", hold->text,
+                       backlog == 0 ? "" : PHRASE(", with %s of WAL to go", size));
     } else if (still_ms >= STALLED_MS) {
         meter->is_stalled = true;
         ret_outlook->state = REPLAY_STALLED;

@@ -221,7 +221,7 @@ void impact_of_impairment(json_t *problems, const char *node, const char *obstac
             "impaired", node,
             "A switchover ends the queries that block replay. The standby follows the new primary only "
             "when it has replayed its WAL and its settings can be changed.",
-            "Fix that first.", false, .code = REASON_STANDBY_IMPAIRED},
+            "For a shorter switchover, remove the cause first.", false, .code = REASON_STANDBY_IMPAIRED},
         "standby %s is impaired: %s", node, obstacle);
 }
 
