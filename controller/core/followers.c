@@ -30,7 +30,7 @@ enum {
 
 /* A repair is done when the node streams. Until then duty_why says so, and begins with the count of its clones in this epoch. */
 #define NOT_STREAMING_YET "it does not stream yet"
-static const char *const after_clones[] = {"", "clones=1: ", "clones=2: "};
+static const char *const after_clones[] = {"", "after one clone, ", "after two clones, "};
 enum { CLONES_IN_A_ROW_MAX = 2 };
 
 static unsigned count_clones(const struct record *record, uint32_t node)
