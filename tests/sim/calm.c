@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "controller/core/hold.h"
+#include "controller/core/status.h"
 #include "tests/sim/world.h"
 
 /* Time without faults, in which everybody gets on with what there is to do: how a schedule starts, and how it
@@ -303,6 +304,18 @@ static bool is_timeline_off_record(const struct world *world)
            (record_is_unsettled(&world->truth) || world->gone != 0);
 }
 
+/* Faults have spoilt its clones. Without any, the first one has to lead to streaming. */
+static bool is_cloning_given_up(const struct world *world)
+{
+    for (unsigned i = 0; i < world->options.servers; i++) {
+        if ((world->cloned_before_healing & NODE_BIT(i)) != 0 &&
+            core_has_given_up_cloning(&world->controllers[world->raft.leader % CONTROLLERS].core, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Somebody did what controllers must not answer for: changed servers, forced a failover, wanted no acknowledgements,
  * upgraded them after a candidate was chosen and before it was settled, or let a cluster go and left an old stamp in it.
  * That a server is gone for good is no such thing (L2). */
@@ -311,7 +324,7 @@ static bool needs_people(const struct world *world)
     return check_is_forced(world) || is_changed_by_hand(world) || is_last_copy_gone(world) ||
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
            is_lost_after_demotion(world) || is_old_primary_fenced_off(world) ||
-           is_timeline_off_record(world) || world->was_converted_unsettled ||
+           is_timeline_off_record(world) || is_cloning_given_up(world) || world->was_converted_unsettled ||
            (!world->truth.adopted && world->distrusted != 0);
 }
 
@@ -507,6 +520,8 @@ void calm_heal(struct world *world)
         (void)(c != lost && controller_start(world, c));
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
+        world->cloned_before_healing |=
+            starts_with(world->truth.nodes[i].duty_why, "after ") ? NODE_BIT(i) : 0;
         (void)fault_mend_host(world, HOST_OF(i));
         (void)postgres_expel(&world->servers[i]);
         (void)postgres_reload(&world->servers[i]);

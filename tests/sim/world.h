@@ -404,6 +404,7 @@ struct world {
     struct ledger ledger;
     uint32_t served[HOOK_EVENT_NR]; /* The last epoch for which hooks of this event ended well. */
     nodeset gone;                   /* Servers that do not come back. */
+    nodeset cloned_before_healing;  /* And not streaming by then. */
     bool is_healed;                 /* No more faults: not even a ping is late. */
     uint32_t timeline_by_hand;      /* The last one that people have put a settled primary on. */
     bool was_free;                  /* The policy was acks: 0 once. */
