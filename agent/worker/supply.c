@@ -35,7 +35,7 @@ char *supply_name(const struct supply *supply, uint64_t lsn, char ret_name[SEGME
 
 bool supply_node_has(const struct supply *supply, uint64_t lsn)
 {
-    return wal_has_page(&supply->wal, locate(supply, lsn));
+    return wal_has_segment(&supply->wal, locate(supply, lsn));
 }
 
 static char *ask(const struct supply *supply, const char *sql)

@@ -117,6 +117,13 @@ bool wal_has_page(const struct wal *wal, struct position at)
            address == at.lsn;
 }
 
+bool wal_has_segment(const struct wal *wal, struct position start)
+{
+    return wal_has_page(wal, start) &&
+           wal_read(wal, (struct position){start.timeline, start.lsn + wal->segment_bytes - 1}, &(char){0},
+                    1);
+}
+
 /* --- Records */
 
 /* Unless pg_waldump is told where to look, it reads any segment first, and gives up if that one is still empty.

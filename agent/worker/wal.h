@@ -49,6 +49,10 @@ bool wal_read(const struct wal *wal, struct position at, void *ret_bytes, size_t
 /* Was the page that begins at @at written? A recycled segment holds old bytes, but each page tells its address. */
 bool wal_has_page(const struct wal *wal, struct position at);
 
+/* The same for a segment, whose file must also have its full size. pg_rewind leaves a part of one that the primary removes
+ * while it is being copied. */
+bool wal_has_segment(const struct wal *wal, struct position start);
+
 /* The end of the last whole record, of those from @from on. 0: there is none, or the end is in doubt. */
 uint64_t wal_find_end(struct job *job, const struct wal *wal, struct position from);
 

@@ -24,7 +24,6 @@ enum {
     AHEAD_SEGMENTS = 8,
     LOOK_EVERY_MS = 20,
     PAUSE_AFTER_FAILURE_MS = 1000,
-    PAGE_ADDRESS_OFFSET = 8,
 };
 
 struct reader {
@@ -59,20 +58,11 @@ static bool admits(const struct reader *reader, struct position at)
                              at.lsn / reader->wal.segment_bytes, reader->wal.segment_bytes);
 }
 
-/* PostgreSQL asks for a segment before it looks in pg_wal. One there is complete if the next has begun. A recycled one has
- * the address of its former use. */
+/* PostgreSQL asks for a segment before it looks in pg_wal. One there is complete if the next has begun. */
 static bool is_at_hand(const struct reader *reader)
 {
-    struct position at = reader->at;
-    for (unsigned i = 0; i < 2; i++, at.lsn += reader->wal.segment_bytes) {
-        uint64_t address = 0;
-        if (!wal_read(&reader->wal, (struct position){at.timeline, at.lsn + PAGE_ADDRESS_OFFSET}, &address,
-                      sizeof address) ||
-            address != at.lsn) {
-            return false;
-        }
-    }
-    return true;
+    const struct position next = {reader->at.timeline, reader->at.lsn + reader->wal.segment_bytes};
+    return wal_has_segment(&reader->wal, reader->at) && wal_has_page(&reader->wal, next);
 }
 
 /* --- The process that may block */

@@ -146,6 +146,25 @@ def test_a_rewind_brings_the_wal_that_nothing_holds(servers, lab, before_rewind)
 
 @pytest.mark.versions
 @pytest.mark.on_request
+def test_a_part_of_a_segment_does_not_count_as_that_segment(servers, lab, capsys):
+    """pg_rewind leaves it if the primary removes the segment during the copy. The server would wait for ever."""
+    pg1, pg2, pg3 = servers
+    pg1.sql("CHECKPOINT")
+    switch(pg1, 1)
+    name = pg1.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
+    switch(pg1, 2)
+    catch_up(pg2, pg1)
+    diverge(pg1, pg2, pg3)
+    promote(pg2)
+    programs = link_programs(lab)
+    replace(programs, "pg_rewind", f"""{postgres.program("pg_rewind")} "$@" || exit
+        rm -f {pg2.data}/pg_wal/{name}; find {pg1.data} -name {name} -exec truncate --size 32 {{}} +""")
+    assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 2
+    assert "already removed" in capsys.readouterr().out
+
+
+@pytest.mark.versions
+@pytest.mark.on_request
 @pytest.mark.parametrize("fails_over", [False, True], ids=["wal is removed", "wal is abandoned"])
 def test_a_rewound_node_that_cannot_become_consistent_asks_for_a_clone(servers, lab, capsys, fails_over):
     """It accepts no connections, so only its agent can tell."""
