@@ -8,7 +8,10 @@
 
 #include "agent/postmaster.h"
 
-enum { LOOKS_APART_MS = 50 }; /* Closer ones would see the same brief waking. */
+enum {
+    LOOKS_APART_MS = 50, /* Closer ones would see the same brief waking. */
+    RETRY_MS = 2000,     /* On a busy host, an attempt to get missing WAL can take so long. */
+};
 
 static const char *find_value(const char *text, const char *label)
 {
@@ -41,13 +44,15 @@ void activity_note(struct activity *activity, const char *status, const char *wc
     uint64_t switches = strtoull(find_value(status, "\nvoluntary_ctxt_switches:\t"), NULL, 10);
     bool is_busy = !is_idle(state, wchan), has_run = state == 'R' || switches != activity->switches;
     uint64_t segment = find_segment(title);
-    if ((is_busy && activity->was_busy && has_run) ||
-        (activity->segment != 0 && segment > activity->segment)) {
+    const bool is_further = segment > activity->segment;
+    activity->idle_ms = !is_busy && segment != 0 ? now_ms : is_further ? 0 : activity->idle_ms;
+    const bool may_retry = activity->idle_ms != 0 && now_ms - activity->idle_ms < RETRY_MS;
+    if ((is_busy && activity->was_busy && has_run && !may_retry) || (activity->segment != 0 && is_further)) {
         activity->moved_ms = now_ms;
     }
     activity->was_busy = is_busy;
     activity->switches = switches;
-    activity->segment = segment > activity->segment ? segment : activity->segment;
+    activity->segment = is_further ? segment : activity->segment;
 }
 
 bool title_is_session(const char *title)

@@ -17,6 +17,7 @@ struct activity {
     bool was_busy;
     uint64_t switches; /* How often it has given up the processor. */
     uint64_t segment;  /* The highest in its title so far. */
+    uint64_t idle_ms;  /* When it last had nothing to do in that segment. */
     uint64_t written;  /* Sectors of its disk, if it was waiting for that. */
 };
 

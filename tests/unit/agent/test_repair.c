@@ -108,6 +108,19 @@ static void test_work_is_told_from_waiting(void **state)
     assert_false(has_moved(stopped, stopped));
 }
 
+static void test_a_retry_for_missing_wal_is_no_progress(void **state)
+{
+    (void)state;
+    static const char title[] = "postgres: main: startup recovering 000000020000000000000007";
+    struct activity activity = {0};
+    activity_note(&activity, "\nState:\tS\n", "do_epoll_wait", title, 1000);
+    for (uint64_t now_ms = 1100; now_ms <= 3000; now_ms += 100) {
+        assert_int_equal(activity.moved_ms, 0);
+        activity_note(&activity, "\nState:\tR\n", "0", title, now_ms);
+    }
+    assert_int_equal(activity.moved_ms, 3000);
+}
+
 static void test_the_archiver_is_told_from_a_session_of_that_name(void **state)
 {
     char file[ARCHIVER_FILE_SIZE];
@@ -213,6 +226,7 @@ int main(void)
         cmocka_unit_test(test_the_pause_between_failed_copies_grows),
         cmocka_unit_test(test_the_archive_is_read_only_along_the_history_of_the_primary),
         cmocka_unit_test(test_work_is_told_from_waiting),
+        cmocka_unit_test(test_a_retry_for_missing_wal_is_no_progress),
         cmocka_unit_test(test_the_archiver_is_told_from_a_session_of_that_name),
         cmocka_unit_test(test_the_directories_of_databases_are_recognized),
         cmocka_unit_test(test_a_disk_in_fstab_has_to_be_mounted),
