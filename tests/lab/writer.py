@@ -23,6 +23,7 @@ from lab import pace
 from lab.hosts import wait_for
 from lab.ledger import Operation, judge
 from lab.session import Session
+from lab.waits import CommandFailed
 
 INSERT = """INSERT INTO ledger (id) VALUES (%s)
     RETURNING host(inet_server_addr()), ('x' || left(pg_walfile_name(pg_current_wal_insert_lsn()), 8))::bit(32)::int,
@@ -83,10 +84,19 @@ class Writer:
         return ledger
 
 
+def read_ledger(server):
+    """A standby that has been behind for max_standby_streaming_delay cancels at once a query that is in its way."""
+    while True:
+        try:
+            return {row[0] for row in server.sql("SELECT id FROM ledger", dbname="app")}
+        except CommandFailed as failure:
+            if "canceling statement due to conflict with recovery" not in str(failure):
+                raise
+
+
 def check(operations, *servers):
     """Compare ledgers with what the final primary (and its standbys, once they caught up) hold."""
-    return judge(operations, {server.name: {row[0] for row in server.sql("SELECT id FROM ledger", dbname="app")}
-                              for server in servers})
+    return judge(operations, {server.name: read_ledger(server) for server in servers})
 
 
 def insert(session, number):
