@@ -41,6 +41,7 @@ NOT_OURS = {
     "the output of a hook": ["warning: ", "ssh-node: "],
     "the commands of pgbouncer-console.sh": ["--wait "],
     "the reason of a restore's own pause": ["a restore is replacing the data"],
+    "the count of clones in duty_why": ["after one clone, ", "after two clones, "],
     "an observation's sync_names": [", but "],
 }
 EXCUSED = {text for texts in NOT_OURS.values() for text in texts}
