@@ -113,6 +113,28 @@ static bool has_partial_record(const struct rejoin *rejoin, uint64_t lsn)
     return wal_has_page(wal, (struct position){rejoin->timeline, next});
 }
 
+/* The node's checkpoints since the fork at @lsn may have removed WAL that pg_rewind reads, but only after it was archived.
+ * pg_rewind notices segments of another server, because they do not lead on to the node's. */
+static void fetch_own_wal(const struct rejoin *rejoin, uint64_t lsn)
+{
+    const struct wal *wal = &rejoin->supply.wal;
+    char name[SEGMENT_NAME_SIZE];
+    struct room room = {0};
+    const uint64_t first = supply_segment_start(&rejoin->supply, lsn - 1);
+    struct position at = {rejoin->timeline, supply_segment_start(&rejoin->supply, wal->redo_lsn)};
+    while (at.lsn > first &&
+           wal_has_segment(wal, (struct position){at.timeline, at.lsn - wal->segment_bytes})) {
+        at.lsn -= wal->segment_bytes;
+    }
+    (void)room_add(&room, TEXT("%s/pg_wal", wal->directory), at.lsn > first ? at.lsn - first : 0);
+    for (bool goes_on = !room_is_short(&room, 1, 1, 0); goes_on && at.lsn > first;) {
+        at.lsn -= wal->segment_bytes;
+        (void)wal_segment_name(wal, at, name);
+        goes_on = wal_archive_fetch(rejoin->job, name, TEXT("%s/pg_wal/%s", wal->directory, name));
+    }
+    room_release(&room);
+}
+
 /* Has the primary the same WAL before @lsn? A former primary has sent it all of that. But an old copy that was
  * started as a primary has written other records at the same positions. The last pages are enough, because each
  * record has a checksum. Without them, in pg_wal or the archive, the primary cannot lead the node on from there. */
@@ -630,13 +652,19 @@ static void prepare(struct rejoin *rejoin)
     if (has_own_timeline(rejoin)) {
         job_ask_for_clone(job, "was promoted to a timeline %u of its own" NEEDS_CLONE, rejoin->timeline);
     }
+    const bool has_later_checkpoint = limit != 0 && rejoin->timeline != rejoin->primary.position.timeline &&
+                                      rejoin->supply.wal.checkpoint_lsn >= limit;
+    if (has_later_checkpoint) {
+        fetch_own_wal(rejoin, limit);
+    }
     if (limit != 0 && !was_in_recovery(rejoin) && !shares_wal(rejoin, limit)) {
         job_ask_for_clone(
             job,
             "its WAL before %s differs from the primary's, or the primary has removed that WAL" NEEDS_CLONE,
             lsn_format(limit, lsn, sizeof lsn));
     }
-    if (limit == 0 || wal_has_record(job, &rejoin->supply.wal, (struct position){rejoin->timeline, limit}) ||
+    if (limit == 0 || has_later_checkpoint ||
+        wal_has_record(job, &rejoin->supply.wal, (struct position){rejoin->timeline, limit}) ||
         has_partial_record(rejoin, limit)) {
         rewind_files(rejoin);
         return;

@@ -161,6 +161,21 @@ def test_a_standby_catches_up_across_a_fork_that_the_archive_has_both_sides_of(s
     site.wait_whole()
 
 
+@pytest.mark.independent
+def test_an_old_primary_is_rewound_although_its_checkpoints_have_removed_the_fork(site):
+    old, *standbys = site.wait_whole()
+    with keeping_its_files(old):
+        site.lab.isolate(old.host)
+        wait_for(lambda: not all(each.value("SELECT pg_is_in_recovery()") for each in standbys), "a promotion")
+        # A checkpoint would wait for them once their sockets are full.
+        wait_for(lambda: not old.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication"), "no WAL senders")
+        old.sql("SET synchronous_commit = local; CREATE TABLE written_alone ()")
+        outrun(old)
+        site.lab.heal()
+        site.wait_whole()
+    assert old.value("SELECT to_regclass('written_alone')") is None
+
+
 @contextlib.contextmanager
 def with_backups(site, server, primary, names):
     """The agent of @server uses a repository of pgBackRest with the segments @names. Yields the repository."""
