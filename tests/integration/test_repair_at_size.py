@@ -99,7 +99,8 @@ def test_a_finished_restore_is_not_blamed_for_a_change_of_the_primary(lab):
     site = BackedUp(lab)
     _, db2, db3 = site.machines
     site.set_up("--prove-every 0")
-    db3.run(f"d=/run/systemd/system/{db3.unit}.service.d; mkdir $d; cat >$d/slow.conf; systemctl daemon-reload", SLOW_START)
+    drop_in = f"/run/systemd/system/{db3.unit}.service.d"
+    db3.run(f"mkdir {drop_in}; cat >{drop_in}/slow.conf; systemctl daemon-reload", SLOW_START)
     site.cli("node reclone main db3 --yes")
     wait_for(db3.path("/tmp/half").exists, "the restored server is being started", timeout=60)
     with site.without_power(db3):
