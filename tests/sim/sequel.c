@@ -146,8 +146,10 @@ static void outlast_cut(struct world *world)
         receivers[i] = world->servers[i].receiver;
         outdated |= world->servers[i].disk.file.has_slot != record_needs_slots(&world->truth) ? NODE_BIT(i) : 0;
     }
-    trace(world, "--- pg%u is cut off for a moment", primary + 1);
-    (void)fault_isolate(world, HOST_OF(primary));
+    if ((core_candidates(&world->controllers[world->raft.leader].core) & ~outdated) != 0) {
+        trace(world, "--- pg%u is cut off for a moment", primary + 1);
+        (void)fault_isolate(world, HOST_OF(primary));
+    }
     for (unsigned tick = 0; tick < 2 * CUT_TICKS; tick++) {
         (void)(tick == CUT_TICKS && fault_connect_host(world, HOST_OF(primary)));
         calm_tick(world, tick);
