@@ -75,7 +75,9 @@ static void test_row_630_a_copy_of_the_primary_that_somebody_made_is_taken_back(
     pass(w, 5000);
     assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_RECLONE);
     (void)snprintf(w->servers[PG2].stamp, STAMP_SIZE, "group/main/pg1/e1/r2");
+    w->told[0] = '\0';
     pass(w, 5000);
+    assert_null(strstr(w->told, "has to be re-cloned"));
     assert_int_equal(w->core.record.nodes[PG2].duty, DUTY_NONE);
     assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\", \"pg3_e1\")");
 }
