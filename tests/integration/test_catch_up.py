@@ -279,7 +279,11 @@ def test_check_says_how_long_the_retention_lasts(site):
     def finding():
         return next(it for it in site.group.ask("check", CLUSTER)["findings"] if "for an absent standby" in it["what"])
 
+    primary.configure(restore_command="")  # As after its promotion.
     assert finding()["level"] == "ok" and "minutes" in finding()["what"]
-    primary.configure(restore_command="")
+    file = primary.data / "postgresql.conf"
+    settings = file.read_text()
+    file.write_text(settings.replace("restore_command =", "# restore_command ="))
     assert (finding()["level"], finding()["reason_code"]) == ("warning", "wal_retention_short")
+    file.write_text(settings)
     primary.configure(restore_command=None)

@@ -18,7 +18,8 @@ static const char rate_sql[] =
     "SELECT coalesce(sum(size), 0) - coalesce(max(size) FILTER (WHERE modification = oldest), 0),"
     " ceil(extract(epoch FROM now() - greatest(min(oldest), now() - interval '1 hour')))::int8,"
     " pg_size_bytes(current_setting('wal_keep_size')), pg_size_bytes(current_setting('max_slot_wal_keep_size')),"
-    " current_setting('archive_mode') <> 'off' AND (current_setting('restore_command') <> ''"
+    " current_setting('archive_mode') <> 'off' AND (EXISTS (SELECT FROM pg_file_settings"
+    " WHERE name = 'restore_command' AND setting <> '')" /* A promoted server still has a freeze's empty one. */
     " OR current_setting('archive_command') LIKE 'pgbackrest --config=%/" PGBACKREST_CONFIG " --stanza=%'"
     " AND current_setting('server_version_num')::int >= 140000)"
     " FROM (SELECT *, min(modification) OVER () AS oldest FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
