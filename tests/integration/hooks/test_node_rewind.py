@@ -1,4 +1,5 @@
 """A rewind by the agent copies little, and needs no crash recovery."""
+import contextlib
 import os
 import re
 import signal
@@ -15,6 +16,16 @@ pytestmark = agent_only
 LOCAL = "SET synchronous_commit = local; "
 DIGEST = "SELECT count(*), sum(hashtext(accounts::text)) FROM accounts"
 INDEXED = "SET enable_seqscan = off; SELECT count(*), sum(n) FROM accounts WHERE n >= 0"
+
+
+@contextlib.contextmanager
+def cluster_on_disks():
+    with Lab(disks=True) as lab:
+        try:
+            servers = postgres.cluster(lab)
+        except OSError as failure:
+            pytest.skip(f"this machine gives us no disks: {failure}")
+        yield lab, servers
 
 
 def switch(server, times):
@@ -45,11 +56,7 @@ def read_copied_mb(log):
 
 @pytest.mark.versions
 def test_a_primary_without_power_is_rewound_without_crash_recovery_or_retained_wal():
-    with Lab(disks=True) as lab:
-        try:
-            pg1, pg2, pg3 = postgres.cluster(lab)
-        except OSError as failure:
-            pytest.skip(f"this machine gives us no disks: {failure}")
+    with cluster_on_disks() as (lab, (pg1, pg2, pg3)):
         pg3.stop()
         pg1.sql("CREATE TABLE accounts AS SELECT generate_series(1, 50000) AS id, 0 AS n; CREATE INDEX ON accounts (n)")
         pg1.sql("CHECKPOINT")
@@ -77,11 +84,7 @@ def test_a_primary_without_power_is_rewound_without_crash_recovery_or_retained_w
 @pytest.mark.versions
 def test_a_primary_that_loses_power_before_its_first_checkpoint_replays_from_its_restartpoint():
     """Its WAL has a later checkpoint, of its own former primary, for which it has not written its buffers."""
-    with Lab(disks=True) as lab:
-        try:
-            pg1, pg2, pg3 = postgres.cluster(lab)
-        except OSError as failure:
-            pytest.skip(f"this machine gives us no disks: {failure}")
+    with cluster_on_disks() as (lab, (pg1, pg2, pg3)):
         pg1.sql("CREATE TABLE accounts AS SELECT generate_series(1, 50000) AS id, 0 AS n; CREATE INDEX ON accounts (n)")
         pg1.sql("CHECKPOINT")
         catch_up(pg2, pg1)
