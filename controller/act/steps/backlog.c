@@ -92,7 +92,7 @@ static void give_up(struct action *action)
 
 void run_read_backlog(struct action *action, int step)
 {
-    enum { START, IDENTIFIED, MEASURED, READ, TAKEN, FAILED };
+    enum { START, IDENTIFIED, MEASURED, OPENED, READ, TAKEN, FAILED };
     enum { TIMELINE = 1, SENDABLE_LSN = 2 }; /* Columns of IDENTIFY_SYSTEM. */
     struct backlog *backlog = &action->notes->backlog;
     struct wal_tail *tail = &backlog->tail;
@@ -115,7 +115,11 @@ void run_read_backlog(struct action *action, int step)
         tail->page_bytes = (uint32_t)strtoul(action_text(action, 0, 0), NULL, 10);
         tail->segment_bytes = (uint32_t)strtoul(action_text(action, 0, 1), NULL, 10);
         action_rescue(action, FAILED);
-        action_open(action, action->spec, READ);
+        action_open(action, action->spec, OPENED);
+        return;
+    case OPENED: /* Before PostgreSQL 15, a standby's WAL sender learns its timeline only from this command. */
+        action_rescue(action, FAILED);
+        action_ask(action, action->look, READ, "IDENTIFY_SYSTEM");
         return;
     case READ:
         if (tail->page_bytes == 0 || !widen_window(backlog)) {
