@@ -606,8 +606,6 @@ static void rewind_files(struct rejoin *rejoin)
     install_rewound(rejoin, program.output, NULL);
 }
 
-/* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed
- * recovers from its own WAL before it streams. */
 /* As a rewind does. A standby that missed the failover still asks this server, and without its slot it cannot get onto
  * the new timeline before the controllers have verified it (R10). PostgreSQL removes what ends in .tmp. */
 static void remove_slots_of_standbys(struct job *job)
@@ -631,6 +629,8 @@ static bool may_have_archive(struct job *job)
     return command == NULL || *command != '\0';
 }
 
+/* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed
+ * recovers from its own WAL before it streams. */
 static void prepare(struct rejoin *rejoin)
 {
     struct job *job = rejoin->job;
