@@ -15,10 +15,11 @@ agent_library = static_library('agent', agent_process_sources, agent_supervisor_
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
 agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)
 
-# PostgreSQL's programs have no sanitizers, and bring their own libpq.
+# PostgreSQL's programs have no sanitizers, and bring their own libpq. Some bring an older C library too, so the
+# filter names no symbol versions. Before glibc 2.34, dlsym() is in libdl.
 rewind_filter = shared_module('rewind_filter', 'worker/rewind_filter.c', name_prefix: '', include_directories: root,
   dependencies: pq.partial_dependency(compile_args: true, includes: true), override_options: ['b_sanitize=none'],
-  install: true, install_dir: paths['privatedir'])
+  link_args: ['-nostdlib', '-Wl,--no-as-needed', '-l:libdl.so.2'], install: true, install_dir: paths['privatedir'])
 
 pgregent_agent = executable('pgregent-agent', 'process/main.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
