@@ -182,7 +182,7 @@ def test_a_rewound_node_that_cannot_become_consistent_asks_for_a_clone(servers, 
     pg2.sql("CREATE TABLE abandoned ()")
     first = pg2.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
     switch(pg2, 1)
-    second = pg2.value("SELECT pg_walfile_name(pg_current_wal_lsn() + 1)")
+    second = f"{int(first, 16) + 1:024X}"
     switch(pg2, 2)
     pg2.sql("CHECKPOINT")
     (pg2.data / "pg_wal" / second).unlink()
