@@ -518,11 +518,13 @@ static void install_rewound(struct rejoin *rejoin, const char *output, const str
     const struct position parted = position_after(output, "diverged at WAL location ");
     job_step(job, "rewind.copied");
     remove_later_timelines(rejoin, &rewound.wal);
-    if (control != NULL) {
-        unrecovered_relabel(job, &rewound.wal, control);
-    }
     if (parted.lsn != rejoin->fork.lsn || !backup_label_read(old, &label)) {
         refuse_undiverged(job);
+    }
+    /* Each side's files are complete only up to its own redo point, so replay begins at the earlier one. */
+    if (control != NULL && rewound.wal.redo_lsn < label.start.lsn) {
+        unrecovered_relabel(job, &rewound.wal, control);
+        job_require(job, backup_label_read(old, &label), "read the backup_label in", old);
     }
     if (!complete_wal(&rewound, &label, parted.lsn)) {
         refuse_for_wal(rejoin);

@@ -1,8 +1,8 @@
 /* Lets pg_rewind work on a crashed primary without crash recovery, whose WAL the rewound server would replay a second time.
  *
- * The rewound server starts at the checkpoint of its pg_control, as from a base backup. That needs only the files as of that
- * checkpoint, and the blocks that the node's WAL names after the fork. pg_rewind insists on a clean shutdown to learn where
- * that WAL ends. So pg_control is changed to that of a standby which has stopped there. */
+ * The rewound server starts no later than at the checkpoint of its pg_control, as from a base backup. That needs only the
+ * files as of that checkpoint, and the blocks that the node's WAL names after the fork. pg_rewind insists on a clean shutdown
+ * to learn where that WAL ends. So pg_control is changed to that of a standby which has stopped there. */
 #ifndef AGENT_UNRECOVERED_H
 #define AGENT_UNRECOVERED_H
 

@@ -114,6 +114,40 @@ def test_a_primary_that_loses_power_before_its_first_checkpoint_replays_from_its
 
 
 @pytest.mark.versions
+def test_a_rewind_from_a_primary_with_an_older_restartpoint_replays_from_there(servers, lab):
+    """The files that it copies lack what that primary has only in its buffers, also the status of transactions."""
+    if int(postgres.version()) < 16:
+        pytest.skip("the rewind waits for the primary's first checkpoint")
+    pg1, pg2, pg3 = servers
+    pg3.stop()
+    pg2.configure(bgwriter_lru_maxpages=0)
+    pg1.sql("CREATE TABLE accounts AS SELECT generate_series(1, 50000) AS id, 0 AS n; CREATE INDEX ON accounts (n)")
+    pg1.sql("CHECKPOINT")
+    catch_up(pg2, pg1)
+    pg2.sql("CHECKPOINT")
+    checkpointer = pg2.value("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
+    os.kill(checkpointer, signal.SIGSTOP)
+    try:
+        pg1.sql("UPDATE accounts SET n = n + 1 WHERE id % 7 = 0")
+        switch(pg1, 1)
+        pg1.sql("CHECKPOINT")
+        catch_up(pg2, pg1)
+        pg2.configure(primary_conninfo="")
+        wait_for(lambda: not pg2.value("SELECT count(*) FROM pg_stat_wal_receiver"), "it is detached")
+        pg1.sql(f"{LOCAL}UPDATE accounts SET n = 100 WHERE id % 5 = 0")
+        pg1.kill()
+        pg2.sql("SELECT pg_promote()")
+        pg2.sql(f"{LOCAL}CREATE TABLE later AS SELECT 1")
+        programs, log = watch_programs(lab)
+        assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 0
+    finally:
+        os.kill(checkpointer, signal.SIGCONT)
+    assert_follows(pg1, pg2, 2)
+    assert "--single" not in log.read_text()
+    assert [pg1.sql(query) for query in (DIGEST, INDEXED)] == [pg2.sql(query) for query in (DIGEST, INDEXED)]
+
+
+@pytest.mark.versions
 @pytest.mark.on_request
 def test_a_rewound_node_starts_although_the_primary_is_idle_at_the_start_of_a_segment(servers):
     pg1, pg2, pg3 = servers
