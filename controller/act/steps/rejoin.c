@@ -24,21 +24,24 @@
  * finds nothing to do, and leaves a diverged node. A base backup begins with a checkpoint, too. A fast
  * checkpoint can saturate the disk of a busy primary, so one is requested only when it has little to write or
  * commits are waiting for a standby anyway. Otherwise the rewind waits for the spread checkpoint that follows
- * every promotion, and the clone requests a spread one. */
+ * every promotion, and the clone requests a spread one.
+ *
+ * A rewound node replays from the upstream's redo point if that is older than its own. After a promotion under load it
+ * is minutes old. Once the WAL since then exceeds all that a checkpoint can have to write, a fast one moves less data. */
 
 enum { SMALL_CHECKPOINT_BYTES = 128 << 20 };
 
-enum { HAS_CHECKPOINT, STAMP, IS_BEFORE_16, MAY_BE_FAST };
+enum { HAS_CHECKPOINT, STAMP, IS_BEFORE_16, MAY_BE_FAST, SAVES_REPLAY };
 
 /* The first change of a page after a checkpoint puts the page into the WAL, so the WAL since then is an estimate
  * of the dirty buffers. */
 #define SOURCE_SQL                                                                                           \
     "SELECT timeline_id = ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int,"            \
     " current_setting('pgregent.stamp', true), current_setting('server_version_num')::int < 160000,"         \
-    " least(pg_current_wal_lsn() - redo_lsn, pg_size_bytes(current_setting('shared_buffers'))) <= %d"        \
-    " OR (current_setting('synchronous_standby_names') <> '' AND %" PRIu32 " >"                              \
-    " (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')))"                    \
-    " FROM pg_control_checkpoint()"
+    " least(wal, buffers) <= %1$d OR (current_setting('synchronous_standby_names') <> '' AND %2$" PRIu32     \
+    " > (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))),"                 \
+    " wal > greatest(buffers, %1$d) FROM pg_control_checkpoint(), LATERAL (SELECT"                           \
+    " pg_current_wal_lsn() - redo_lsn, pg_size_bytes(current_setting('shared_buffers'))) AS bytes (wal, buffers)"
 
 /* A primary that `demote` stopped for a switchover has normally sent all its WAL, and needs no rewind. If its
  * shutdown was cut short, the first attempt to rejoin it fails. */
@@ -115,7 +118,8 @@ static void run_make_room(struct action *action, int step)
 
 static bool needs_checkpoint(const struct action *action)
 {
-    return action->command.hook == HOOK_REJOIN && action_true(action, 0, IS_BEFORE_16) &&
+    return action->command.hook == HOOK_REJOIN &&
+           (action_true(action, 0, IS_BEFORE_16) || action_true(action, 0, SAVES_REPLAY)) &&
            !action_true(action, 0, HAS_CHECKPOINT) && !was_stopped_cleanly(action) &&
            !MUTANT("r11-no-checkpoint");
 }
@@ -193,7 +197,7 @@ void run_rejoin(struct action *action, int step)
         } else if (!needs_checkpoint(action)) {
             action->notes->is_spread = !action_true(action, 0, MAY_BE_FAST);
             action_go(action, RESERVE);
-        } else if (action_true(action, 0, MAY_BE_FAST)) {
+        } else if (action_true(action, 0, MAY_BE_FAST) || action_true(action, 0, SAVES_REPLAY)) {
             action_ask(action, action->look, RESERVE, "CHECKPOINT");
         } else {
             action_report(

@@ -447,6 +447,21 @@ def test_r11_rejoin_has_the_new_primary_write_one_checkpoint(servers):
         assert written[0] == 2 and servers[PG2].sql(checkpoint) == [written]
 
 
+@pytest.mark.versions
+@pytest.mark.on_request
+def test_r11_rejoin_requests_a_checkpoint_that_writes_less_than_the_node_would_replay(servers):
+    pg1, pg2, _ = servers
+    pg1.sql("CREATE TABLE t AS SELECT generate_series(1, 100000) AS id")  # Makes the spread checkpoint last.
+    with Leader(servers, hooks=["/bin/true"]) as leader:
+        leader.fail_over(PG2, PG3)
+        leader.record["rules"] = [rule(PG2, [PG3])]
+        pg2.sql("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, '', repeat('x', 1 << 20))"
+                " FROM generate_series(1, 129)")
+        end = pg2.value("SELECT pg_current_wal_lsn()")
+        leader.do("rejoin", PG1, upstream=PG2, hook="rejoin")
+    assert pg2.value("SELECT redo_lsn >= %s FROM pg_control_checkpoint()", [end])
+
+
 @pytest.mark.parametrize("stamp", ["group/main/pg1/e1/r1", "group/main/pg1/e3/r2", "group/main/pg2/e2/r2", "group/other/pg1/e2/r2"],
                          ids=["old-backup", "succeeded", "another-node", "another-cluster"])
 def test_r11_files_are_replaced_from_the_primary_of_this_epoch_only(servers, stamp):
