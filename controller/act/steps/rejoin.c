@@ -27,7 +27,9 @@
  * every promotion, and the clone requests a spread one.
  *
  * A rewound node replays from the upstream's redo point if that is older than its own. After a promotion under load it
- * is minutes old. Once the WAL since then exceeds all that a checkpoint can have to write, a fast one moves less data. */
+ * is minutes old. Once the WAL since then exceeds all that a checkpoint can have to write, a fast one moves less data.
+ * After a switchover nothing is rewound, but a crash of the new primary would replay as much. That checkpoint can wait until
+ * the old primary is back. */
 
 enum { SMALL_CHECKPOINT_BYTES = 128 << 20 };
 
@@ -160,6 +162,25 @@ static bool has_succeeded(struct action *action)
     return true;
 }
 
+static void ask_about_source(struct action *action, int next)
+{
+    action_ask(action, action->look, next, SOURCE_SQL, SMALL_CHECKPOINT_BYTES,
+               record_newest_rule(&action->record)->acks);
+}
+
+static void run_late_checkpoint(struct action *action, int step)
+{
+    enum { START, SEEN, DONE };
+    if (step == START) {
+        ask_about_source(action, SEEN);
+    } else if (step == SEEN && action_true(action, 0, SAVES_REPLAY) &&
+               !action_true(action, 0, HAS_CHECKPOINT)) {
+        action_ask(action, action->look, DONE, "CHECKPOINT");
+    } else {
+        action_return(action);
+    }
+}
+
 void run_rejoin(struct action *action, int step)
 {
     enum { START, OPENED, LOOK, CHECKPOINT, RESERVE, RUN, RAN, END, ENDED, DONE };
@@ -181,10 +202,7 @@ void run_rejoin(struct action *action, int step)
         }
         return;
     case OPENED: action_call(action, run_make_room, LOOK); return;
-    case LOOK:
-        action_ask(action, action->look, CHECKPOINT, SOURCE_SQL, SMALL_CHECKPOINT_BYTES,
-                   record_newest_rule(&action->record)->acks);
-        return;
+    case LOOK: ask_about_source(action, CHECKPOINT); return;
     case CHECKPOINT:
         if (is_another_source(action, action_text(action, 0, STAMP))) {
             action_report(
@@ -238,7 +256,8 @@ void run_rejoin(struct action *action, int step)
         return;
     case ENDED:
         if (action_true(action, 0, 0)) {
-            action_go(action, DONE);
+            action_rescue(action, DONE); /* The repair has succeeded without it. */
+            action_call(action, run_late_checkpoint, DONE);
         } else {
             action_wait(action, POLL_MS, END,
                         "the walsender of the node's previous connection has not exited");

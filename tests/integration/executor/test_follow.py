@@ -449,17 +449,24 @@ def test_r11_rejoin_has_the_new_primary_write_one_checkpoint(servers):
 
 @pytest.mark.versions
 @pytest.mark.on_request
-def test_r11_rejoin_requests_a_checkpoint_that_writes_less_than_the_node_would_replay(servers):
+@pytest.mark.parametrize("was_demoted", [False, True], ids=["before a rewind", "after a switchover"])
+def test_r11_rejoin_requests_a_checkpoint_that_writes_less_than_a_node_would_replay(lab, servers, was_demoted):
     pg1, pg2, _ = servers
+    hook, seen = lab.directory / "rejoin", lab.directory / "seen"
+    hook.write_text(f"#!/bin/sh\n{postgres.program('pg_controldata')} {pg2.data} >{seen}\n")
+    hook.chmod(0o755)
     pg1.sql("CREATE TABLE t AS SELECT generate_series(1, 100000) AS id")  # Makes the spread checkpoint last.
-    with Leader(servers, hooks=["/bin/true"]) as leader:
+    pg2.configure(max_wal_size="1TB")
+    with Leader(servers, hooks=[hook]) as leader:
         leader.fail_over(PG2, PG3)
         leader.record["rules"] = [rule(PG2, [PG3])]
+        leader.record["ledger"] = [{"event": "demote", "node": "pg1", "epoch": 1, "done": True}] * was_demoted
         pg2.sql("SET synchronous_commit = local; SELECT pg_logical_emit_message(true, '', repeat('x', 1 << 20))"
                 " FROM generate_series(1, 129)")
         end = pg2.value("SELECT pg_current_wal_lsn()")
         leader.do("rejoin", PG1, upstream=PG2, hook="rejoin")
-    assert pg2.value("SELECT redo_lsn >= %s FROM pg_control_checkpoint()", [end])
+    redo = pg2.value("SELECT redo_lsn FROM pg_control_checkpoint() WHERE redo_lsn >= %s", [end])
+    assert (redo in seen.read_text()) != was_demoted
 
 
 @pytest.mark.parametrize("stamp", ["group/main/pg1/e1/r1", "group/main/pg1/e3/r2", "group/main/pg2/e2/r2", "group/other/pg1/e2/r2"],
