@@ -20,7 +20,7 @@ sys.path.insert(0, str(ROOT / "tests"))
 os.environ.setdefault("PGREGENT_BUILD", str(ROOT / "build"))
 
 from contenders.figures import count_of, describe_machine, format_spread, print_table, some_of  # noqa: E402
-from contenders.healing import EVENTS, ROWS_AT_ONCE, Size, Trial, fill, start_load  # noqa: E402
+from contenders.healing import EVENTS, ROWS_AT_ONCE, Size, Trial, fill, start_load, write_checkpoints  # noqa: E402
 from contenders.machines import UnderPatroni, UnderPgregent  # noqa: E402
 from lab import postgres  # noqa: E402
 from lab.hosts import Lab  # noqa: E402
@@ -52,6 +52,7 @@ def measure(name: str, size: Size, events: list[str], options: argparse.Namespac
                   f"set up in {time.monotonic() - began:.0f} s", flush=True)
             with start_load(cluster, size, options.rate):
                 for event in events * options.runs:
+                    write_checkpoints(cluster, observer, options.patience)
                     time.sleep(options.warm_up)
                     run = {"contender": name, "gb": size.gb, "relations": size.relations, "event": event}
                     try:

@@ -67,6 +67,16 @@ def fill(cluster: Managed, size: Size) -> None:
     ask(cluster.application, BULK_DSN, "VACUUM (ANALYZE) pgbench_accounts")  # Or autovacuum would, during an event.
 
 
+def write_checkpoints(cluster: Managed, observer: Observer, patience_s: float) -> None:
+    """A node replays from its last checkpoint, so the age of that would decide an event by chance."""
+    primary, _ = observer.wait_healed(patience_s)
+    primary.sql("CHECKPOINT")
+    observer.wait_healed(patience_s)
+    for machine in cluster.machines:
+        if machine is not primary:
+            machine.sql("CHECKPOINT")
+
+
 def measure_memory(machine: Any, daemons: tuple[str, ...]) -> float:
     """Their proportional set sizes together, in MB."""
     total_kb = 0

@@ -31,9 +31,10 @@ WantedBy=multi-user.target
 """
 HBA = ["local all all peer", "local replication all peer", "host all all 0.0.0.0/0 scram-sha-256",
        "host replication all 0.0.0.0/0 scram-sha-256"]
-# `pgregent init` sets these too, and they change the cost of the load and of a copy. Each keeps its own retention.
+# `pgregent init` sets these too, and they change the cost of the load and of a copy. With Patroni's own wal_keep_size,
+# the new primary removes WAL that the rewound one needs, and the cluster never heals.
 AS_UNDER_PGREGENT = {"hot_standby_feedback": "on", "ssl": "on", "ssl_cert_file": "/etc/postgresql/server.crt",
-                     "ssl_key_file": "/etc/postgresql/server.key"}
+                     "ssl_key_file": "/etc/postgresql/server.key", "wal_keep_size": "1792MB"}
 CERTIFY = ("cd /etc/postgresql; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=server "
            "-keyout server.key -out server.crt; chown postgres server.key")
 
