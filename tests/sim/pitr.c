@@ -64,8 +64,9 @@ static bool is_reached(const struct world *world, unsigned at)
 static void promote_copy(struct world *world, const struct files *primary)
 {
     struct files *copy = &world->restore.copy;
-    const uint32_t known =
-        primary->newest_timeline > copy->newest_timeline ? primary->newest_timeline : copy->newest_timeline;
+    uint32_t known = copy->history.parts[copy->history.n - 1].timeline;
+    known = copy->newest_timeline > known ? copy->newest_timeline : known;
+    known = primary->newest_timeline > known ? primary->newest_timeline : known;
     copy->checkpoint_timeline = copy->newest_timeline = known + 1;
     copy->newest_begin = copy->len;
     copy->history.parts[copy->history.n++] = (struct part){known + 1, copy->len};
