@@ -183,7 +183,7 @@ static void run_late_checkpoint(struct action *action, int step)
 
 void run_rejoin(struct action *action, int step)
 {
-    enum { START, OPENED, LOOK, CHECKPOINT, RESERVE, RUN, RAN, END, ENDED, DONE };
+    enum { START, OPENED, LOOK, CHECKPOINT, RESERVE, RESERVED, RUN, RAN, END, ENDED, DONE };
     const struct command *command = &action->command;
     const char *upstream = action->record.nodes[command->upstream].spec.name;
     char name[64];
@@ -216,7 +216,7 @@ void run_rejoin(struct action *action, int step)
             action->notes->is_spread = !action_true(action, 0, MAY_BE_FAST);
             action_go(action, RESERVE);
         } else if (action_true(action, 0, MAY_BE_FAST) || action_true(action, 0, SAVES_REPLAY)) {
-            action_ask(action, action->look, RESERVE, "CHECKPOINT");
+            action_call(action, run_reserve_wal, RESERVED);
         } else {
             action_report(
                 action, ERR_REFUSED,
@@ -227,6 +227,9 @@ void run_rejoin(struct action *action, int step)
         }
         return;
     case RESERVE: action_call(action, run_reserve_wal, RUN); return;
+    case RESERVED: /* Or it would remove WAL from before the fork, which the rewind may need. */
+        action_ask(action, action->look, RUN, "CHECKPOINT");
+        return;
     case RUN: start_repair(action, action->notes->is_spread, RAN); return;
     case RAN:
         /* Its former walsender may not have noticed yet. It has reported what the new files may lack, and would count

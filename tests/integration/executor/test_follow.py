@@ -467,6 +467,7 @@ def test_r11_rejoin_requests_a_checkpoint_that_writes_less_than_a_node_would_rep
         leader.do("rejoin", PG1, upstream=PG2, hook="rejoin")
     redo = pg2.value("SELECT redo_lsn FROM pg_control_checkpoint() WHERE redo_lsn >= %s", [end])
     assert (redo in seen.read_text()) != was_demoted
+    assert pg2.value("SELECT restart_lsn < %s FROM pg_replication_slots WHERE slot_name = 'pgregent_pg1'", [end])
 
 
 @pytest.mark.parametrize("stamp", ["group/main/pg1/e1/r1", "group/main/pg1/e3/r2", "group/main/pg2/e2/r2", "group/other/pg1/e2/r2"],
