@@ -710,6 +710,21 @@ static void spare_recovering_standby(struct job *job)
     }
 }
 
+/* A former primary's shutdown checkpoint can take minutes, and removes WAL that its rewind needs. Without a checkpoint
+ * since the fork it is rewound as after a crash (unrecovered.h). */
+static bool spares_checkpoint(struct rejoin *rejoin)
+{
+    struct job *job = rejoin->job;
+    struct wal *wal = &rejoin->supply.wal;
+    if (!unrecovered_knows(job) || control_read_state(job->data) != CONTROL_IN_PRODUCTION ||
+        !wal_open(job, job->data, wal)) {
+        return false;
+    }
+    rejoin->timeline = wal_newest_timeline(wal);
+    return rejoin->timeline != 0 && rejoin->timeline < rejoin->primary.position.timeline &&
+           wal->checkpoint_lsn < find_fork(rejoin).lsn;
+}
+
 void verb_rejoin(struct job *job)
 {
     struct rejoin rejoin = {.job = job, .supply = {.job = job, .primary = &rejoin.primary}};
@@ -741,7 +756,7 @@ void verb_rejoin(struct job *job)
             target_require_tablespaces(job, &rejoin.primary);
         }
         discard_before_stop(job, &rejoin.primary);
-        server_stop_patiently(job, SHUTDOWN_BUDGET_MS);
+        server_stop_patiently(job, is_running && spares_checkpoint(&rejoin) ? 0 : SHUTDOWN_BUDGET_MS);
         if (node_has_newer_orders(job)) {
             server_start(job);
             job_refuse(

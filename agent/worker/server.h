@@ -9,7 +9,7 @@
 void server_stop_fast(struct job *job, uint64_t budget_ms);
 void server_stop_immediately(struct job *job);
 
-/* A fast shutdown before a repair, which archives no further file. */
+/* A shutdown before a repair, which archives no further file. It is immediate if @budget_ms is 0. */
 void server_stop_patiently(struct job *job, uint64_t budget_ms);
 
 /* Only by signals, without telling systemd. */

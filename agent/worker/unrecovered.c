@@ -38,6 +38,11 @@ static bool holds(const struct unrecovered *control, size_t offset, uint64_t lsn
     return memcmp(control->original + offset, &lsn, sizeof lsn) == 0;
 }
 
+bool unrecovered_knows(const struct job *job)
+{
+    return job->version >= 14 && job->version <= LAST_KNOWN_VERSION;
+}
+
 /* A standby has a minimum recovery point or a backup_label, and its pages may be ahead of its WAL. A promoted server keeps
  * the former until its first checkpoint, and so the timeline of its last restartpoint, which pg_rewind before 16 would take
  * for the server's. */
@@ -45,9 +50,9 @@ bool unrecovered_prepare(struct job *job, const struct wal *wal, struct position
                          struct unrecovered *ret_control)
 {
     const enum control_state state = control_read_state(wal->directory);
-    if (job->version < 14 || job->version > LAST_KNOWN_VERSION || state == CONTROL_SHUT_DOWN ||
-        state == CONTROL_IN_ARCHIVE_RECOVERY || path_exists(TEXT("%s/backup_label", wal->directory)) ||
-        wal->checkpoint_lsn >= fork.lsn || wal_newest_timeline(wal) != fork.timeline ||
+    if (!unrecovered_knows(job) || state == CONTROL_SHUT_DOWN || state == CONTROL_IN_ARCHIVE_RECOVERY ||
+        path_exists(TEXT("%s/backup_label", wal->directory)) || wal->checkpoint_lsn >= fork.lsn ||
+        wal_newest_timeline(wal) != fork.timeline ||
         file_read_at(TEXT("%s/global/pg_control", wal->directory), 0, ret_control->original,
                      CONTROL_FILE_BYTES) != CONTROL_FILE_BYTES ||
         !holds(ret_control, CHECKPOINT_OFFSET, wal->checkpoint_lsn) ||

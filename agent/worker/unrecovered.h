@@ -14,6 +14,9 @@ struct unrecovered {
     unsigned char original[CONTROL_FILE_BYTES], changed[CONTROL_FILE_BYTES];
 };
 
+/* Whether this works with the node's release of PostgreSQL. */
+bool unrecovered_knows(const struct job *job);
+
 /* False: the stopped server of @wal needs crash recovery first. Changes nothing. */
 bool unrecovered_prepare(struct job *job, const struct wal *wal, struct position fork,
                          struct unrecovered *ret_control);

@@ -148,6 +148,33 @@ def test_a_rewind_from_a_primary_with_an_older_restartpoint_replays_from_there(s
 
 
 @pytest.mark.versions
+def test_a_running_primary_keeps_the_wal_for_its_rewind(servers, lab):
+    """Its shutdown checkpoint would remove that, and the new primary no longer has it."""
+    if int(postgres.version()) < 14:
+        pytest.skip("it needs a clean shutdown")
+    pg1, pg2, pg3 = servers
+    pg3.stop()
+    for server in pg1, pg2:
+        server.configure(wal_keep_size=0)
+    pg1.sql("CREATE TABLE accounts AS SELECT generate_series(1, 50000) AS id, 0 AS n; CREATE INDEX ON accounts (n)")
+    pg1.sql("CHECKPOINT")
+    first = pg1.value("SELECT pg_walfile_name(pg_current_wal_lsn())")
+    switch(pg1, 2)
+    catch_up(pg2, pg1)
+    pg2.configure(primary_conninfo="")
+    wait_for(lambda: not pg2.value("SELECT count(*) FROM pg_stat_wal_receiver"), "it is detached")
+    pg1.sql(f"{LOCAL}UPDATE accounts SET n = 100 WHERE id % 5 = 0; CREATE TABLE lost ()")
+    promote(pg2)
+    pg2.sql("CHECKPOINT")
+    assert not (pg2.data / "pg_wal" / first).exists()
+    programs, log = watch_programs(lab)
+    assert act(pg1, "rejoin", 2, pg2, PGREGENT_NODE_BIN_DIR=programs) == 0
+    assert_follows(pg1, pg2, 2)
+    assert "--single" not in log.read_text()
+    assert [pg1.sql(query) for query in (DIGEST, INDEXED)] == [pg2.sql(query) for query in (DIGEST, INDEXED)]
+
+
+@pytest.mark.versions
 @pytest.mark.on_request
 def test_a_rewound_node_starts_although_the_primary_is_idle_at_the_start_of_a_segment(servers):
     pg1, pg2, pg3 = servers
