@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "controller/core/hold.h"
+#include "controller/core/internal.h"
 #include "controller/core/status.h"
 #include "tests/sim/world.h"
 
@@ -432,6 +433,9 @@ static const char *unrest(const struct world *world)
     }
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
+    }
+    if (view_is_dead(leader, record->primary)) {
+        return "the leader has not seen the primary recover";
     }
     if (world->restore.phase != RESTORE_NONE) {
         return "a restore is open";
