@@ -89,9 +89,9 @@ static bool recover_by_hand(struct world *world)
     unsigned at = world->truth.primary % SERVERS_MAX;
     struct server *server = &world->servers[at];
     if (!world->truth.adopted || record_is_unsettled(&world->truth) || server->disk.standby_file ||
-        world->restore.phase >= RESTORE_SWAPPED || server->paused || server->stopped || server->held ||
-        server->storage != STORAGE_GOOD || server->disk.history.n >= PARTS_MAX / 2 ||
-        server->disk.len > WAL_MAX / 2) {
+        world->restore.phase >= RESTORE_SWAPPED || restore_has_left_files(world) || server->paused ||
+        server->stopped || server->held || server->storage != STORAGE_GOOD ||
+        server->disk.history.n >= PARTS_MAX / 2 || server->disk.len > WAL_MAX / 2) {
         return false;
     }
     (void)postgres_stop(world, at);

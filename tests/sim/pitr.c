@@ -39,6 +39,17 @@ bool restore_is_unrecorded(const struct world *world, unsigned at)
     return world->restore.phase >= RESTORE_SWAPPED && world->servers[at].disk.era == world->restore.copy.era;
 }
 
+/* Their timeline is not on record, and their stamp is current. Nothing tells it from a timeline of the same number that an
+ * operator gives the primary, which is outside the promise (docs/internals/protocol.md). */
+bool restore_has_left_files(const struct world *world)
+{
+    bool is_found = false;
+    for (const struct server *it = world->servers; it < world->servers + world->options.servers; it++) {
+        is_found |= it->disk.era > world->era || it->backup.era > world->era || it->suspect.era > world->era;
+    }
+    return is_found;
+}
+
 /* Is the cluster paused, and is nothing under way that operators have asked for before? */
 static bool stays_paused(const struct world *world)
 {
