@@ -659,11 +659,13 @@ static void prepare(struct rejoin *rejoin)
     if (has_later_checkpoint) {
         fetch_own_wal(rejoin, limit);
     }
-    if (limit != 0 && !was_in_recovery(rejoin) && !shares_wal(rejoin, limit)) {
+    /* No stamp vouches for the history of a timeline that the primary never had. */
+    const uint64_t shared = limit == 0 ? find_fork(rejoin).lsn : was_in_recovery(rejoin) ? 0 : limit;
+    if (shared != 0 && !shares_wal(rejoin, shared)) {
         job_ask_for_clone(
             job,
             "its WAL before %s differs from the primary's, or the primary has removed that WAL" NEEDS_CLONE,
-            lsn_format(limit, lsn, sizeof lsn));
+            lsn_format(shared, lsn, sizeof lsn));
     }
     if (limit == 0 || has_later_checkpoint ||
         wal_has_record(job, &rejoin->supply.wal, (struct position){rejoin->timeline, limit}) ||

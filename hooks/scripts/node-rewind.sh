@@ -88,6 +88,11 @@ shares_wal() { # LSN
     [[ -n $segment && $theirs == "$(od -An -v -t x1 -j "$offset" -N "$length" "$segment" | tr -d ' \n')" ]]
 }
 
+refuse_other_wal() { # LSN
+    give_up "$PGREGENT_NODE_NAME: its WAL before $1 differs from the primary's, or the primary has removed that WAL:" \
+        "it needs a clone"
+}
+
 # The node may follow as it is when it wrote nothing beyond what it shares with the new primary; otherwise it is
 # rewound. A server that crashed recovers from its own WAL before it streams.
 prepare_rejoin() {
@@ -101,8 +106,7 @@ prepare_rejoin() {
     if is_own_timeline "$own_timeline"; then
         give_up "$PGREGENT_NODE_NAME was promoted to a timeline $own_timeline of its own: it needs a clone"
     elif [[ -n $limit && $state != *recovery ]] && ! shares_wal "$limit"; then
-        give_up "$PGREGENT_NODE_NAME: its WAL before $limit differs from the primary's, or the primary has removed that WAL:" \
-            "it needs a clone"
+        refuse_other_wal "$limit"
     elif [[ -z $limit ]] || has_record "$own_timeline" "$limit" || has_partial_record "$own_timeline" "$limit"; then
         rewind
     else
@@ -166,6 +170,8 @@ rewind() {
     [[ $said =~ 'diverged at WAL location '([0-9A-F/]+)' on timeline '([0-9]+) ]] ||
         give_up "$PGREGENT_NODE_NAME has diverged, but pg_rewind finds no point of divergence: it needs a clone"
     parted=("${BASH_REMATCH[@]:1}")
+    # No stamp vouches for the history of a timeline that the primary never had.
+    [[ -n $limit ]] || shares_wal "${parted[0]}" || refuse_other_wal "${parted[0]}"
     save_own_files
     move_away rewinding
     remove_own_files "$node_beside/rewinding" ||

@@ -71,7 +71,9 @@ static enum repair find_repair(const struct files *files, const struct server *s
 {
     unsigned end;
     if (!postgres_leads_on(source, files, &end)) {
-        return REPAIR_REWIND;
+        const unsigned fork = find_fork(files, &source->disk);
+        const bool shares_wal = fork == 0 || files->wal[fork - 1] == source->disk.wal[fork - 1];
+        return shares_wal ? REPAIR_REWIND : REPAIR_CLONE;
     }
     bool is_hopeless = end == UINT32_MAX ? !files->standby_file || files->len > source->disk.len
                                          : has_other_wal(files, &source->disk, end);

@@ -159,6 +159,33 @@ def test_r11_an_old_copy_that_went_on_alone_needs_a_clone(servers, rows):
 
 
 @pytest.mark.versions
+@pytest.mark.on_request
+def test_r11_a_timeline_that_forks_from_other_wal_needs_a_clone(servers):
+    """The history of such a copy, as of a cancelled restore, names a fork up to which it shares nothing."""
+    pg1, pg2, pg3 = servers
+    pg2.stop()
+    pg3.stop()
+    pg1.stop()
+    for name in "base", "global", "pg_wal", "pg_xact":
+        shutil.rmtree(pg2.data / name)
+        shutil.copytree(pg1.data / name, pg2.data / name)
+    postgres.give(*pg2.data.rglob("*"), pg2.data)
+    (pg2.data / "standby.signal").unlink()
+    pg2.start()
+    pg2.sql("SET synchronous_commit = local; CREATE TABLE lost AS SELECT generate_series(1, 1000)")
+    pg2.configure(primary_conninfo="")
+    pg2.stop()
+    (pg2.data / "standby.signal").touch()
+    pg2.start()
+    pg2.sql("SELECT pg_promote()")
+    pg1.start()
+    pg1.sql("SET synchronous_commit = local; CREATE TABLE later AS SELECT generate_series(1, 100000) AS id")
+    assert act(pg2, "rejoin", 2, pg1) == 2
+    assert act(pg2, "reclone", 2, pg1) == 0
+    assert_follows(pg2, pg1, 2)
+
+
+@pytest.mark.versions
 @pytest.mark.parametrize("moved", [False, True], ids=["same primary", "new primary"])
 @pytest.mark.on_request
 def test_rejoin_leaves_the_files_of_a_standby_that_only_lacks_wal(servers, programs, moved):
