@@ -366,9 +366,9 @@ static bool respect_another(struct core *core)
             core, .code = "promoted_outside", .subject = view_name(core, node),
             .message = PHRASE("%s was promoted outside pgregent, which no longer changes this cluster",
                               view_name(core, node)),
-            .hint = PHRASE("Remove %s from the specification, run \"pgregent forget %s\", then apply it "
-                           "again.",
-                           view_name(core, core->record.primary), core->cluster));
+            .hint = PHRASE("If %s is only an old copy, stop it. Otherwise remove %s from the specification, "
+                           "run \"pgregent forget %s\", then apply it again.",
+                           view_name(core, node), view_name(core, core->record.primary), core->cluster));
     }
     return node != NO_NODE;
 }

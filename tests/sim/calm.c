@@ -279,6 +279,13 @@ static bool is_old_primary_fenced_off(const struct world *world)
              !world_is_gone(world, old_primary)));
 }
 
+/* An old copy runs as a primary while the real one is down. The controllers take that for an operator's decision (R15). */
+static uint32_t find_old_copy_in_charge(const struct world *world)
+{
+    const uint32_t node = view_usurper(&world->controllers[world->raft.leader % CONTROLLERS].core);
+    return node < SERVERS_MAX && world->servers[node].disk.old_copy ? node : NO_NODE;
+}
+
 /* Somebody created a server anew, of which no hook makes a standby. Or made a standby of one that may hold what no other
  * does: of the primary, when commits waited for nobody (R13), of one that went on alone, or of a candidate, which a late command
  * has promoted once more (R10). */
@@ -326,7 +333,7 @@ static bool needs_people(const struct world *world)
            is_copy_unrecorded(world) || is_promotion_unrecorded(world) || is_lineage_unknown(world) ||
            is_lost_after_demotion(world) || is_old_primary_fenced_off(world) ||
            is_timeline_off_record(world) || is_cloning_given_up(world) || world->was_converted_unsettled ||
-           (!world->truth.adopted && world->distrusted != 0);
+           (!world->truth.adopted && world->distrusted != 0) || find_old_copy_in_charge(world) != NO_NODE;
 }
 
 static bool is_serving(const struct server *server)
@@ -354,6 +361,12 @@ static void help(struct world *world, unsigned *tries)
         world->servers[record->recovery.old_primary].stopped = false;
         (void)postgres_start(world, record->recovery.old_primary);
         return; /* The controllers have to see it first. */
+    }
+    const uint32_t old_copy = find_old_copy_in_charge(world);
+    if (old_copy != NO_NODE) {
+        world->servers[old_copy].stopped = true;
+        (void)postgres_stop(world, old_copy);
+        return;
     }
     while (!record->adopted && primary < world->options.servers - 1 &&
            !is_serving(&world->servers[primary])) {
