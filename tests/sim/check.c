@@ -212,7 +212,9 @@ static void check_strangers(struct world *world)
 {
     const struct record *record = &world->truth;
     const struct server *primary = &world->servers[record_acting_primary(record) % SERVERS_MAX];
+    /* A restore that has replaced the primary's files cannot be cancelled, and quarantines every node (R17). */
     bool gives_names = record->adopted && !primary->disk.standby_file &&
+                       !restore_is_unrecorded(world, record_acting_primary(record) % SERVERS_MAX) &&
                        (!record_is_unsettled(record) || record->recovery.step == STEP_PROMOTED);
     for (unsigned i = 0; gives_names && i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];

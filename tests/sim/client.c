@@ -29,7 +29,7 @@ void client_told(struct world *world, unsigned at, unsigned end)
      * emptied its list, which is in force before anybody can put it on record (R2). */
     bool is_paid = check_is_free(world, at) || server->disk.identifier != SYSTEM_IDENTIFIER ||
                    check_is_by_hand(server) || postgres_is_deceived(world, server) || server->given_up ||
-                   check_is_unrevoked(world, at) || restore_is_unrecorded(world, at);
+                   check_is_unrevoked(world, at) || restore_is_pending(world, at);
     if (is_paid) {
         return;
     }

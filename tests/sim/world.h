@@ -746,7 +746,9 @@ bool restore_cancel(struct world *world);
 bool restore_bars(const struct world *world, enum request_kind kind);
 /* Does that server have a copy of which the record knows nothing yet? */
 bool restore_is_unrecorded(const struct world *world, unsigned at);
-/* Does a server or a backup still have such a copy? */
+/* Or one that is on record, but whose promotion is not? Until then the ledger is that of the old data. */
+bool restore_is_pending(const struct world *world, unsigned at);
+/* Does a server or a backup still have a copy that was never promoted? */
 bool restore_has_left_files(const struct world *world);
 void restore_check_entry(struct world *world, const struct entry *entry);
 void restore_check_follow(struct world *world, const struct run *run);
