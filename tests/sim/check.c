@@ -216,6 +216,9 @@ static void check_strangers(struct world *world)
     bool gives_names = record->adopted && !primary->disk.standby_file &&
                        !restore_is_unrecorded(world, record_acting_primary(record) % SERVERS_MAX) &&
                        (!record_is_unsettled(record) || record->recovery.step == STEP_PROMOTED);
+    if (gives_names) {
+        restore_discard_namesakes(world);
+    }
     for (unsigned i = 0; gives_names && i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
         if (record->nodes[i].duty != DUTY_RECLONE &&

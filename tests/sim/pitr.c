@@ -57,6 +57,28 @@ bool restore_has_left_files(const struct world *world)
     return is_found;
 }
 
+/* The same holds for a candidate's timeline of that number, once an operator has given the restore up. */
+static bool is_namesake(const struct world *world, const struct files *files)
+{
+    const struct record *record = &world->truth;
+    const struct files *primary = &world->servers[record_acting_primary(record) % SERVERS_MAX].disk;
+    const uint32_t timeline = files->history.parts[(files->history.n - 1) % PARTS_MAX].timeline;
+    return files->era > primary->era && record_timeline(record, timeline) != NULL &&
+           files->file.stamp_rule >= record_first_rule(record, timeline);
+}
+
+void restore_discard_namesakes(struct world *world)
+{
+    for (struct server *it = world->servers; it < world->servers + world->options.servers; it++) {
+        if (is_namesake(world, &it->suspect)) {
+            it->suspect.identifier = 0;
+        }
+        if (is_namesake(world, &it->backup)) {
+            it->backup.len = 0;
+        }
+    }
+}
+
 /* Is the cluster paused, and is nothing under way that operators have asked for before? */
 static bool stays_paused(const struct world *world)
 {

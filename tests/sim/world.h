@@ -750,6 +750,7 @@ bool restore_is_unrecorded(const struct world *world, unsigned at);
 bool restore_is_pending(const struct world *world, unsigned at);
 /* Does a server or a backup still have a copy that was never promoted? */
 bool restore_has_left_files(const struct world *world);
+void restore_discard_namesakes(struct world *world);
 void restore_check_entry(struct world *world, const struct entry *entry);
 void restore_check_follow(struct world *world, const struct run *run);
 
