@@ -339,6 +339,9 @@ void check_entry(struct world *world, const struct entry *entry)
     check_history(world);
     site_check_entry(world, entry);
     restore_check_entry(world, entry);
+    if (entry->kind == ENTRY_ADOPT || entry->kind == ENTRY_PROMOTING) {
+        ledger->era = world->servers[record_acting_primary(record)].disk.era;
+    }
     if (entry->kind == ENTRY_ADOPT) {
         world->pooler.server = (uint8_t)entry->node;
         world->pooler.paused = false;

@@ -26,10 +26,11 @@ void client_told(struct world *world, unsigned at, unsigned end)
     struct ledger *ledger = &world->ledger;
     const struct server *server = &world->servers[at];
     /* An operator went on without the former primary, or without revoking its right to acknowledge (R14); or
-     * emptied its list, which is in force before anybody can put it on record (R2). */
+     * emptied its list, which is in force before anybody can put it on record (R2). Or a restore has
+     * replaced its files, and the ledger is still that of the old data (R17). */
     bool is_paid = check_is_free(world, at) || server->disk.identifier != SYSTEM_IDENTIFIER ||
                    check_is_by_hand(server) || postgres_is_deceived(world, server) || server->given_up ||
-                   check_is_unrevoked(world, at) || restore_is_pending(world, at);
+                   check_is_unrevoked(world, at) || server->disk.era > ledger->era;
     if (is_paid) {
         return;
     }

@@ -39,13 +39,6 @@ bool restore_is_unrecorded(const struct world *world, unsigned at)
     return world->restore.phase >= RESTORE_SWAPPED && world->servers[at].disk.era == world->restore.copy.era;
 }
 
-bool restore_is_pending(const struct world *world, unsigned at)
-{
-    const struct recovery *recovery = &world->truth.recovery;
-    return restore_is_unrecorded(world, at) ||
-           (record_is_restoring(&world->truth) && at == recovery->wanted && recovery->step < STEP_PROMOTING);
-}
-
 /* Their timeline is not on record, and their stamp is current. Nothing tells it from a timeline of the same number that an
  * operator gives the primary, which is outside the promise (docs/internals/protocol.md). */
 bool restore_has_left_files(const struct world *world)

@@ -369,6 +369,7 @@ struct pooler {
 /* Every commit that a client was told to be durable, by its place in the log: there can be only one such log.
  */
 struct ledger {
+    uint32_t era; /* Of the files that were last promoted or adopted. */
     unsigned n;
     piece wal[WAL_MAX];
     uint32_t timeline;
@@ -746,8 +747,6 @@ bool restore_cancel(struct world *world);
 bool restore_bars(const struct world *world, enum request_kind kind);
 /* Does that server have a copy of which the record knows nothing yet? */
 bool restore_is_unrecorded(const struct world *world, unsigned at);
-/* Or one that is on record, but whose promotion is not? Until then the ledger is that of the old data. */
-bool restore_is_pending(const struct world *world, unsigned at);
 /* Does a server or a backup still have a copy that was never promoted? */
 bool restore_has_left_files(const struct world *world);
 void restore_discard_namesakes(struct world *world);
