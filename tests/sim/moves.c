@@ -62,7 +62,8 @@ static bool start_careless(struct world *world, unsigned at, unsigned upstream)
 }
 
 /* Somebody does not wait for the candidate, and promotes the old primary, which is a standby by now. Only while its stamp is from
- * before, and no controller is about to give it another: nothing else tells two promotions to one number apart (R10). */
+ * before, and no controller is about to give it another: nothing else tells two promotions to one number apart (R10). The same
+ * holds for a standby that fetches WAL from it, and would follow it onto its timeline. */
 static bool promote_by_hand(struct world *world, unsigned at)
 {
     const struct record *record = &world->truth;
@@ -71,7 +72,13 @@ static bool promote_by_hand(struct world *world, unsigned at)
                at != record->recovery.candidate && server->up && server->in_recovery && !server->promoting &&
                server->disk.history.n < PARTS_MAX && server->disk.file.stamp_rule <= record->rules[0].number;
     for (const struct run *run = world->runs; may && run < world->runs + world->runs_end; run++) {
-        may = !run->used || run->server != at || run->command.kind == COMMAND_FREEZE;
+        const bool is_source = run->command.kind == COMMAND_FORWARD && run->command.upstream == at;
+        may = !run->used || (run->server != at && !is_source) || run->command.kind == COMMAND_FREEZE;
+    }
+    for (const struct server *it = world->servers; may && it < world->servers + world->options.servers;
+         it++) {
+        may = (it->upstream != at && it->disk.file.upstream != at) ||
+              it->disk.file.stamp_rule <= record->rules[0].number;
     }
     if (may) {
         server->promoting = true;
