@@ -383,15 +383,18 @@ static void help(struct world *world, unsigned *tries)
                    operator_ask(world, REQUEST_RECLONE, i, false));
         }
     }
+    bool has_started = false;
     for (unsigned i = 0; i < world->options.servers && !serves;
          i++) { /* One that a hook has stopped may be all there is. */
         if (!world_is_gone(world, i) && !command_is_on_host(world, i, NULL)) {
             world->servers[i].stopped = false;
-            (void)postgres_start(world, i);
+            has_started |= postgres_start(world, i);
         }
     }
     if (record->adopted && (!serves || record_is_unsettled(record))) {
-        (void)operator_ask(world, REQUEST_FAILOVER, (*tries)++ % (world->options.servers + 1), true);
+        (void)operator_ask(world, REQUEST_FAILOVER, *tries / 2 % (world->options.servers + 1), true);
+        /* The controllers have not seen a server that was just started, so that node gets a second try. */
+        *tries += has_started ? 1 : 2 - *tries % 2;
     }
 }
 
