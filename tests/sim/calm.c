@@ -363,7 +363,7 @@ static void help(struct world *world, unsigned *tries)
         return; /* The controllers have to see it first. */
     }
     const uint32_t old_copy = find_old_copy_in_charge(world);
-    if (old_copy != NO_NODE) {
+    if (old_copy != NO_NODE && world->servers[old_copy].up && !world->servers[record->primary].up) {
         world->servers[old_copy].stopped = true;
         (void)postgres_stop(world, old_copy);
         return;
