@@ -368,6 +368,11 @@ static void help(struct world *world, unsigned *tries)
         (void)postgres_stop(world, old_copy);
         return;
     }
+    const uint32_t restored = record_is_restoring(record) ? record->recovery.wanted : NO_NODE;
+    if (restored != NO_NODE && world->servers[restored].disk.standby_file &&
+        !world_is_gone(world, restored) && restore_begin(world, restored, 4)) {
+        return; /* No other node need have data to return to. */
+    }
     while (!record->adopted && primary < world->options.servers - 1 &&
            !is_serving(&world->servers[primary])) {
         primary++;
