@@ -161,19 +161,57 @@ def test_a_standby_catches_up_across_a_fork_that_the_archive_has_both_sides_of(s
     site.wait_whole()
 
 
+def run_on_alone(site, old, standbys):
+    """@old loses its office, and then writes and removes WAL of its own. Returns the first segment of that."""
+    site.lab.isolate(old.host)
+    wait_for(lambda: not all(each.value("SELECT pg_is_in_recovery()") for each in standbys), "a promotion")
+    # A checkpoint would wait for them once their sockets are full.
+    wait_for(lambda: not old.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication"), "no WAL senders")
+    old.sql("SET synchronous_commit = local; CREATE TABLE written_alone ()")
+    return outrun(old)
+
+
 @pytest.mark.independent
 def test_an_old_primary_is_rewound_although_its_checkpoints_have_removed_the_fork(site):
     old, *standbys = site.wait_whole()
     with keeping_its_files(old):
-        site.lab.isolate(old.host)
-        wait_for(lambda: not all(each.value("SELECT pg_is_in_recovery()") for each in standbys), "a promotion")
-        # A checkpoint would wait for them once their sockets are full.
-        wait_for(lambda: not old.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_replication"), "no WAL senders")
-        old.sql("SET synchronous_commit = local; CREATE TABLE written_alone ()")
-        outrun(old)
+        run_on_alone(site, old, standbys)
         site.lab.heal()
         site.wait_whole()
     assert old.value("SELECT to_regclass('written_alone')") is None
+
+
+@contextlib.contextmanager
+def partly_delivered(segment):
+    """A reader of this archived file gets its first page, and then waits."""
+    first_page = segment.read_bytes()[:8192]
+    whole = segment.rename(segment.with_name("whole"))
+    os.mkfifo(segment)
+    postgres.give(segment)
+    with open(segment, "r+b", buffering=0) as pipe:
+        pipe.write(first_page)
+        try:
+            yield
+        finally:
+            whole.replace(segment)
+
+
+@pytest.mark.on_request
+@pytest.mark.independent
+def test_a_rewind_survives_the_death_of_its_agent_within_a_fetched_segment(site):
+    old, *standbys = site.wait_whole()
+    agent = site.group.agents[old.name]
+    with keeping_its_files(old):
+        name = run_on_alone(site, old, standbys)
+        with partly_delivered(site.archive / name):
+            site.lab.heal()
+            wait_for(lambda: any(file.stat().st_size > 0 for file in (old.data / "pg_wal").glob(f"{name}*")),
+                     "a part of the segment has arrived", timeout=60)
+            agent.kill()
+        agent.start()
+        site.wait_whole()
+    assert old.value("SELECT to_regclass('written_alone')") is None
+    assert not list((old.data / "pg_wal").glob(f"{name}.[0-9]*"))
 
 
 @contextlib.contextmanager
