@@ -135,16 +135,25 @@ static void end_backlog(struct world *world)
     }
 }
 
+/* Its next FOLLOW makes it reconnect, with or without a cut: `acks` has changed, or a deposed leader has written its
+ * settings and not reloaded them. */
+static bool has_reconnect_pending(const struct world *world, const struct server *server)
+{
+    const struct settings_file *file = &server->disk.file;
+    return file->has_slot != record_needs_slots(&world->truth) || file->has_slot != server->has_slot ||
+           file->upstream != server->upstream || file->name.epoch != server->name.epoch;
+}
+
 /* L6: all standbys have a backlog, and a short cut of the primary costs none of them its stream. */
 static void outlast_cut(struct world *world)
 {
     const uint32_t epoch = world->truth.epoch, primary = world->truth.primary;
     uint32_t receivers[SERVERS_MAX];
-    nodeset outdated = 0; /* They reconnect for a change of `acks`. */
+    nodeset outdated = 0;
     build_backlog(world, ~NODE_BIT(primary));
     for (unsigned i = 0; i < world->options.servers; i++) {
         receivers[i] = world->servers[i].receiver;
-        outdated |= world->servers[i].disk.file.has_slot != record_needs_slots(&world->truth) ? NODE_BIT(i) : 0;
+        outdated |= has_reconnect_pending(world, &world->servers[i]) ? NODE_BIT(i) : 0;
     }
     if ((core_candidates(&world->controllers[world->raft.leader].core) & ~outdated) != 0) {
         trace(world, "--- pg%u is cut off for a moment", primary + 1);
