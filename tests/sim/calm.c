@@ -441,6 +441,17 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
     return server->loaded.closed || server->loaded.read_only ? "a standby is still fenced" : NULL;
 }
 
+/* Lost logins are forgotten gradually, so a fault can cause a failover shortly after its end. */
+static bool is_primary_doubted(const struct world *world)
+{
+    unsigned doubters = 0;
+    for (const struct controller *it = world->controllers; it < world->controllers + CONTROLLERS; it++) {
+        doubters += controller_is_alive(it) && detector_has_doubts(&it->probes[world->truth.primary].detector,
+                                                                   &it->core.record.settings, world->now_ms);
+    }
+    return doubters > CONTROLLERS / 2;
+}
+
 /* What is still wrong; NULL: nothing. */
 static const char *unrest(const struct world *world)
 {
@@ -455,8 +466,8 @@ static const char *unrest(const struct world *world)
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
     }
-    if (view_is_dead(leader, record->primary)) {
-        return "the leader has not seen the primary recover";
+    if (view_is_dead(leader, record->primary) || is_primary_doubted(world)) {
+        return "the controllers have not seen the primary recover";
     }
     if (world->restore.phase != RESTORE_NONE) {
         return "a restore is open";
