@@ -144,7 +144,7 @@ def test_a_failed_boot_keeps_what_was_in_effect_and_restarts_no_other_server(sit
     for machine in site.machines:
         machine.sql("ALTER SYSTEM SET shared_buffers = '24MB'")
     with site.undisturbed() as primary:
-        standby = site.others(primary)[0]
+        standby = site.others(primary)[-1]  # The client uses the PgBouncer of the first machine.
         site.config("set shared_buffers=4000GB")
         site.config(f"set work_mem=11MB --hba '{rule}'")
         started = site.started()
