@@ -170,6 +170,7 @@ def test_a_node_with_acknowledged_commits_is_held_until_an_operator_releases_it(
         assert site.report(old)["commits"] == report["commits"] and site.node(old)["held"]
         agent.start()
         wait_for(lambda: site.group.status()["failover_ready"]["ready"], "the leader knows the nodes", every=0.1)
+        demoted = site.primary
         site.group.cli("switchover", CLUSTER, "--deadline", "60s")
         wait_for(lambda: site.node(old)["held"], f"{old.name} is held again", every=0.1)
         session.cursor().execute("SELECT n FROM only_here")
@@ -177,6 +178,7 @@ def test_a_node_with_acknowledged_commits_is_held_until_an_operator_releases_it(
     site.group.cli("node", "rejoin", CLUSTER, old.name)
     site.wait_whole()
     assert not ledger(old) & lost
+    site.report(demoted)  # The leader asks the agents once a second, and both rewinds can take less.
     after_failover, after_switchover = (it["discarded"] for it in site.group.ask("history", CLUSTER)[-2:])
     assert [(it["commits"], it["held"]) for it in after_failover if it["node"] == old.name] == [(len(lost) + 1, False)]
     assert [it["commits"] for it in after_switchover] == [0]
