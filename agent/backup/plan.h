@@ -4,6 +4,8 @@
 
 #include "agent/backup/survey.h"
 
+#define NAME_PREFIX "name:"
+
 enum target_kind { TARGET_LATEST, TARGET_TIME, TARGET_LSN, TARGET_NAME };
 
 struct plan {
@@ -15,6 +17,9 @@ struct plan {
     int64_t until_ms; /* When the last segment that recovery can reach was archived. */
     const struct backup *backup;
 };
+
+/* Sets the kind, the value and the time or LSN from the argument "to", or refuses it. */
+void plan_read_target(struct job *job, struct plan *plan);
 
 /* Reads the arguments "to", and optionally "backup", "timeline" and "marked_ms", up to which the archive is known to be
  * complete. Refuses what cannot be restored, with the cause. */
