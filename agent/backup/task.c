@@ -123,6 +123,11 @@ void task_offer(struct job *job, json_t *result)
     job_require(job, publish(job, "running"), "write", STATE_PATH(job->config, task.slot));
 }
 
+void task_note_damage(json_t *damage)
+{
+    (void)json_object_set_new(task.state, "damage", damage);
+}
+
 void task_finish(struct job *job, json_t *result)
 {
     (void)json_object_set_new(task.state, "result", result);

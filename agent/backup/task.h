@@ -16,6 +16,8 @@ void task_begin(struct job *job, const char *slot, void (*clean)(struct job *job
 void task_progress(struct job *job, const char *phase, int percent);
 /* Publishes @result, which it takes over, while the task goes on. */
 void task_offer(struct job *job, json_t *result);
+/* For a task that is about to fail: {"backup": LABEL} or {"segment": NAME}, which it takes over. */
+void task_note_damage(json_t *damage);
 _Noreturn void task_finish(struct job *job, json_t *result);
 
 /* Ends the task "id" of the job's arguments, and forgets it after @clean. */

@@ -90,7 +90,8 @@ static bool read_backup(const struct catalog *catalog, const json_t *json, struc
         (struct backup){.started_ms = read_time(json, "start"),
                         .finished_ms = read_time(json, "stop") + 1000, /* It is rounded down. */
                         .size_bytes = json_count_at(info, "size"),
-                        .stored_bytes = json_count_at(json_object_get(info, "repository"), "delta")};
+                        .stored_bytes = json_count_at(json_object_get(info, "repository"), "delta"),
+                        .has_bad_pages = json_is_true(json_object_get(json, "error"))};
     (void)text_format(ret_backup->label, LABEL_SIZE, "%s", label);
     (void)text_format(ret_backup->type, sizeof ret_backup->type, "%s",
                       ends_with(label, "F")   ? "full"

@@ -14,6 +14,7 @@ struct backup {
     uint64_t size_bytes, stored_bytes;
     struct position first; /* The start of the first segment that it needs. */
     struct position end;   /* Where it is consistent, or else the end of that segment. */
+    bool has_bad_pages;    /* pgBackRest has copied a page whose checksum is wrong. */
 };
 
 /* All zeroes is a repository without the stanza. */
