@@ -1,20 +1,26 @@
 #include "base/timestamp.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <time.h>
 
+#include "base/text.h"
 #include "base/units.h"
 
-enum { DAY_S = 24 * 3600 };
+#define ZONES   "/usr/share/zoneinfo/"
+#define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+enum { DAY_S = 24 * 3600, ZONE_SIZE = 64 };
 static const int64_t last_ms = INT64_C(253402300799999); /* The end of the year 9999. */
 
 /* What a text says. */
 struct parts {
     struct tm tm;
-    int ms;
-    bool has_date, has_zone;
-    int offset_s; /* East of UTC. */
+    int us;
+    bool has_date;
+    const char *zone; /* The rest of the text. */
 };
 
 /* Each take_*() moves @at past what it has read, and leaves it alone otherwise. */
@@ -56,23 +62,23 @@ static bool take_date(const char **at, struct tm *tm)
     return tm->tm_mon == month - 1;
 }
 
-static bool read_zone(const char *at, struct parts *parts)
+/* @ret_s is east of UTC. */
+static bool read_offset(const char *at, int *ret_s)
 {
     int hours, minutes = 0;
-    parts->has_zone = *at != '\0';
-    if (!parts->has_zone) {
+    const int sign = *at == '-' ? -1 : 1;
+    *ret_s = 0;
+    if (strncasecmp(at, "UTC", 3) == 0 || strncasecmp(at, "GMT", 3) == 0) {
+        return at[3 + strspn(at + 3, "+-0:")] == '\0';
+    }
+    if (strcasecmp(at, "Z") == 0) {
         return true;
     }
-    (void)take_char(&at, " ");
-    if (strcasecmp(at, "Z") == 0 || strcasecmp(at, "UTC") == 0) {
-        return true;
-    }
-    int sign = *at == '-' ? -1 : 1;
-    if (!take_char(&at, "+-") || !take_number(&at, 2, 2, 23, &hours) ||
+    if (!take_char(&at, "+-") || !take_number(&at, 1, 2, 23, &hours) ||
         ((take_char(&at, ":") || *at != '\0') && !take_number(&at, 2, 2, 59, &minutes))) {
         return false;
     }
-    parts->offset_s = sign * (hours * 3600 + minutes * 60);
+    *ret_s = sign * (hours * 3600 + minutes * 60);
     return *at == '\0';
 }
 
@@ -91,61 +97,164 @@ static bool read_parts(const char *at, struct parts *ret_parts)
         }
         if (take_char(&at, ".")) {
             const char *digits = at;
-            for (int weight = 100; take_char(&at, "0123456789"); weight /= 10) {
-                ret_parts->ms += weight * (at[-1] - '0');
+            for (int weight = 100000; take_char(&at, "0123456789"); weight /= 10) {
+                ret_parts->us += weight * (at[-1] - '0');
             }
             if (at == digits) {
                 return false;
             }
         }
     }
-    return read_zone(at, ret_parts);
+    ret_parts->zone = at + (*at == ' ' && at[1] != '\0');
+    return true;
 }
 
-/* mktime() guesses where the clock is changed, so try the offsets of the day before and after. @ret_ms is the latest
- * time that could be meant, whatever the result. */
-static enum timestamp_result locate(const struct parts *parts, int64_t *ret_ms)
+/* --- Zones */
+
+/* The moments at which a clock shows one time. */
+struct moments {
+    time_t shown, found; /* @shown is that time as if it were UTC. */
+    bool is_found, are_several;
+};
+
+static void add_moment(struct moments *moments, time_t moment)
 {
-    struct tm tm = parts->tm;
-    const time_t shown = timegm(&tm);
-    time_t found[2] = {shown - parts->offset_s, shown - parts->offset_s};
-    bool is_right[2] = {true, true};
-    for (int i = 0; !parts->has_zone && i < 2; i++) {
-        const time_t near = shown + (i == 0 ? -DAY_S : DAY_S);
-        found[i] = shown - localtime_r(&near, &tm)->tm_gmtoff;
-        is_right[i] = found[i] + localtime_r(&found[i], &tm)->tm_gmtoff == shown;
+    moments->are_several |= moments->is_found && moment != moments->found;
+    moments->found = moments->is_found && moments->found > moment ? moments->found : moment;
+    moments->is_found = true;
+}
+
+/* @zone NULL: the process has no TZ. */
+static void enter_zone(const char *zone)
+{
+    (void)(zone != NULL ? setenv("TZ", zone, 1) : unsetenv("TZ"));
+    tzset();
+}
+
+static bool is_called(time_t moment, const char *abbreviation)
+{
+    struct tm tm;
+    return strcasecmp(localtime_r(&moment, &tm)->tm_zone, abbreviation) == 0;
+}
+
+/* In the present zone. mktime() guesses where the clock is changed, so try the offsets of the day before and after.
+ * @abbreviation may be NULL. Returns whether there is any. */
+static bool add_moments(struct moments *moments, const char *abbreviation)
+{
+    bool is_any = false;
+    for (time_t near = moments->shown - DAY_S; near <= moments->shown + DAY_S; near += 2 * (time_t)DAY_S) {
+        struct tm tm;
+        const time_t moment = moments->shown - localtime_r(&near, &tm)->tm_gmtoff;
+        if (moment + localtime_r(&moment, &tm)->tm_gmtoff == moments->shown &&
+            (abbreviation == NULL || is_called(moment, abbreviation))) {
+            add_moment(moments, moment);
+            is_any = true;
+        }
     }
-    *ret_ms = (int64_t)found[is_right[1]] * 1000 + parts->ms;
-    if (*ret_ms < 0 || *ret_ms > last_ms) {
+    return is_any;
+}
+
+/* An abbreviation must mean one moment in all zones that use it. That includes those that use it in the other half of
+ * the year, because people write CET in July too. */
+static enum timestamp_result search_zones(const char *name, struct moments *moments)
+{
+    char line[256], zone[ZONE_SIZE];
+    bool is_in_season = false, is_named = false;
+    FILE *table = fopen(ZONES "zone.tab", "re");
+    while (table != NULL && !is_named && fgets(line, sizeof line, table) != NULL) {
+        if (*line != '#' && sscanf(line, "%*s %*s %63s", zone) == 1) {
+            enter_zone(zone);
+            is_named = strcasecmp(zone, name) == 0;
+            if (add_moments(moments, name)) {
+                is_in_season = true;
+            } else if (is_called(moments->shown - 182 * (time_t)DAY_S, name)) {
+                (void)add_moments(moments, NULL);
+            }
+        }
+    }
+    if (table != NULL) {
+        (void)fclose(table);
+    }
+    if (!is_named && moments->is_found) {
+        return is_in_season && !moments->are_several ? TIMESTAMP_OK : TIMESTAMP_ABBREVIATION;
+    }
+    if (!is_named) { /* The table lacks aliases, such as US/Eastern. */
+        FILE *file = fopen(PHRASE(ZONES "%s", name), "re");
+        is_named = file != NULL && fgets(line, sizeof "TZif", file) != NULL && strcmp(line, "TZif") == 0;
+        if (file == NULL || fclose(file) != 0 || !is_named) {
+            return TIMESTAMP_INVALID;
+        }
+        enter_zone(name);
+    }
+    (void)add_moments(moments, NULL);
+    return TIMESTAMP_OK;
+}
+
+static enum timestamp_result find_moments(const char *zone, struct moments *moments)
+{
+    int offset_s;
+    const char *number = zone + strcspn(zone, "0123456789");
+    if (read_offset(zone, &offset_s)) {
+        add_moment(moments, moments->shown - offset_s);
+        return TIMESTAMP_OK;
+    }
+    tzset();
+    /* This host's logs have the abbreviations of its own zone. */
+    if (add_moments(moments, *zone != '\0' ? zone : NULL) || *zone == '\0') {
+        return TIMESTAMP_OK;
+    }
+    const size_t letters = strspn(zone, LETTERS);
+    if (letters == 0 || (letters == 2 && strchr("Mm", zone[1]) != NULL) ||
+        strlen(zone) >= ZONE_SIZE) { /* "PM" */
         return TIMESTAMP_INVALID;
     }
-    if (!is_right[0] && !is_right[1]) {
-        return TIMESTAMP_SKIPPED;
+    if (*number != '\0' && strchr("+-", number[-1]) != NULL) {
+        return TIMESTAMP_POSIX_ZONE;
     }
-    return is_right[0] && is_right[1] && found[0] != found[1] ? TIMESTAMP_AMBIGUOUS : TIMESTAMP_OK;
+    if (zone[strspn(zone, LETTERS "0123456789/_-")] != '\0') {
+        return TIMESTAMP_INVALID;
+    }
+    const char *own = getenv("TZ"), *kept = own != NULL ? TEXT("%s", own) : NULL;
+    const enum timestamp_result result = search_zones(zone, moments);
+    enter_zone(kept);
+    return result == TIMESTAMP_INVALID && *number != '\0' ? TIMESTAMP_POSIX_ZONE : result;
 }
 
-static enum timestamp_result locate_next(struct parts *parts, int64_t now_ms, int64_t *ret_ms)
+/* @ret_us is about the latest time that could be meant, whatever the result. */
+static enum timestamp_result locate(const struct parts *parts, int64_t *ret_us)
 {
-    const time_t now = (time_t)(now_ms / 1000) + parts->offset_s;
-    struct tm today;
-    (void)(parts->has_zone ? gmtime_r(&now, &today) : localtime_r(&now, &today));
-    parts->tm.tm_year = today.tm_year;
-    parts->tm.tm_mon = today.tm_mon;
-    parts->tm.tm_mday = today.tm_mday;
-    enum timestamp_result result = locate(parts, ret_ms);
-    if (*ret_ms <= now_ms) {
-        parts->tm.tm_mday++;
-        result = locate(parts, ret_ms);
-    }
-    return result;
+    struct tm tm = parts->tm;
+    struct moments moments = {.shown = timegm(&tm)};
+    const enum timestamp_result result = find_moments(parts->zone, &moments);
+    *ret_us = (int64_t)(moments.is_found ? moments.found : moments.shown) * 1000000 + parts->us;
+    return result != TIMESTAMP_OK                    ? result
+           : *ret_us < 0 || *ret_us / 1000 > last_ms ? TIMESTAMP_INVALID
+           : !moments.is_found                       ? TIMESTAMP_SKIPPED
+           : moments.are_several                     ? TIMESTAMP_AMBIGUOUS
+                                                     : TIMESTAMP_OK;
 }
+
+/* --- Whole texts */
 
 bool timestamp_parse(const char *text, int64_t *ret_ms)
 {
     struct parts parts;
-    return read_parts(text, &parts) && parts.has_date && parts.has_zone &&
-           locate(&parts, ret_ms) == TIMESTAMP_OK;
+    int offset_s;
+    int64_t us;
+    if (!read_parts(text, &parts) || !parts.has_date || !read_offset(parts.zone, &offset_s) ||
+        locate(&parts, &us) != TIMESTAMP_OK) {
+        return false;
+    }
+    *ret_ms = us / 1000;
+    return true;
+}
+
+enum timestamp_result timestamp_read(const char *text, int64_t *ret_us)
+{
+    struct parts parts;
+    return !read_parts(text, &parts) || !parts.has_date ? TIMESTAMP_INVALID
+           : *parts.zone == '\0'                        ? TIMESTAMP_NO_ZONE
+                                                        : locate(&parts, ret_us);
 }
 
 enum timestamp_result timestamp_resolve(const char *text, int64_t now_ms, int64_t *ret_ms)
@@ -162,6 +271,29 @@ enum timestamp_result timestamp_resolve(const char *text, int64_t now_ms, int64_
     if (!read_parts(text, &parts)) {
         return TIMESTAMP_INVALID;
     }
-    tzset();
-    return parts.has_date ? locate(&parts, ret_ms) : locate_next(&parts, now_ms, ret_ms);
+    if (!parts.has_date) { /* From yesterday in UTC on, which may be today in the zone. */
+        const time_t yesterday = (time_t)(now_ms / 1000) - DAY_S;
+        struct tm day;
+        parts.tm.tm_year = gmtime_r(&yesterday, &day)->tm_year;
+        parts.tm.tm_mday = day.tm_yday + 1;
+    }
+    for (int64_t us;; parts.tm.tm_mday++) {
+        const enum timestamp_result result = locate(&parts, &us);
+        *ret_ms = us / 1000;
+        if (parts.has_date || *ret_ms > now_ms) {
+            return result;
+        }
+    }
+}
+
+const char *timestamp_explain(enum timestamp_result result)
+{
+    static const char *const causes[] = {
+        [TIMESTAMP_NO_ZONE] = "has no time zone",
+        [TIMESTAMP_SKIPPED] = "does not exist, because the clocks go forward that day",
+        [TIMESTAMP_AMBIGUOUS] = "occurs twice, because the clocks go back that day",
+        [TIMESTAMP_ABBREVIATION] = "is ambiguous: that abbreviation means several zones, or is out of season",
+        [TIMESTAMP_POSIX_ZONE] =
+            "is ambiguous: UTC+1 is east of Greenwich in a calendar, and west of it to PostgreSQL"};
+    return causes[result];
 }

@@ -12,12 +12,23 @@ bool timestamp_parse(const char *text, int64_t *ret_ms);
 enum timestamp_result {
     TIMESTAMP_OK,
     TIMESTAMP_INVALID,
-    TIMESTAMP_SKIPPED,   /* The local clock jumps over it, */
-    TIMESTAMP_AMBIGUOUS, /* or shows it twice. */
+    TIMESTAMP_NO_ZONE,
+    TIMESTAMP_SKIPPED,      /* The zone's clock jumps over it, */
+    TIMESTAMP_AMBIGUOUS,    /* or shows it twice. */
+    TIMESTAMP_ABBREVIATION, /* "IST" */
+    TIMESTAMP_POSIX_ZONE,   /* "UTC+1" */
 };
 
-/* The same, and: without a zone, in local time; without a date, the next such time after @now_ms; and
+/* The same in microseconds, and the zone may be a name or an abbreviation: "Europe/Berlin", "JST". To look those up,
+ * this and the next function change TZ for a moment, so they are not for a process with threads. */
+enum timestamp_result timestamp_read(const char *text, int64_t *ret_us);
+
+/* The same in milliseconds, and: without a zone, in local time; without a date, the next such time after @now_ms; and
  * "+2h", a duration after @now_ms. */
 enum timestamp_result timestamp_resolve(const char *text, int64_t now_ms, int64_t *ret_ms);
+
+/* What follows the time in a message: "has no time zone". NULL for the first two results. */
+const char *timestamp_explain(enum timestamp_result result);
+#define TIMESTAMP_HINT "Give the offset from UTC, such as +01:00 for an hour east of Greenwich."
 
 #endif

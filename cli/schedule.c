@@ -32,15 +32,13 @@ int read_time(const char *text, int64_t now_ms, int64_t *ret_ms)
     if (result == TIMESTAMP_INVALID) {
         return complain(
             EXIT_USAGE,
-            "--at: expected a time such as 02:30, \"2027-01-31 02:30\", 2027-01-31T02:30+01:00 or +2h, not \"%s\"",
+            "--at: expected a time such as 02:30, \"02:30 Europe/Berlin\", \"2027-01-31 02:30\", 2027-01-31T02:30+01:00 or +2h, not \"%s\"",
             text);
     }
     if (result != TIMESTAMP_OK) {
-        return complain_of(
-            EXIT_USAGE,
-            PROBLEM(.message = PHRASE("--at: the local clock %s \"%s\", because it is changed that day",
-                                      result == TIMESTAMP_SKIPPED ? "never shows" : "twice shows", text),
-                    .hint = "Add the offset from UTC, such as +01:00."));
+        return complain_of(EXIT_USAGE,
+                           PROBLEM(.message = PHRASE("--at: \"%s\" %s", text, timestamp_explain(result)),
+                                   .hint = TIMESTAMP_HINT));
     }
     return *ret_ms > now_ms ? EXIT_DONE : complain(EXIT_USAGE, "--at: \"%s\" is in the past", text);
 }

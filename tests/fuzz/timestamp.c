@@ -21,6 +21,9 @@ void fuzz_timestamp(const uint8_t *bytes, size_t length)
     if (timestamp_parse(text, &again_ms)) {
         assert(result == TIMESTAMP_OK && again_ms == at_ms);
     }
+    if (timestamp_read(text, &again_ms) == TIMESTAMP_OK) {
+        assert(result == TIMESTAMP_OK && again_ms / 1000 == at_ms);
+    }
     if (result == TIMESTAMP_OK) { /* The API reads what the command line sends it. */
         bool is_read = timestamp_parse(clock_format(at_ms, formatted, sizeof formatted), &again_ms);
         assert(is_read && again_ms == at_ms);
