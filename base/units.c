@@ -16,12 +16,13 @@ struct unit {
     const char *spellings; /* Lower case, each between spaces. */
 };
 
-/* Smallest first; the end is a unit without a name. */
+/* Smallest first; the end is a unit without a name. One with an empty name is only read. */
 static const struct unit duration_units[] = {{"ms", 1, " ms msec msecs millisecond milliseconds "},
                                              {"s", 1000, " s sec secs second seconds "},
                                              {"min", 60000, " m min mins minute minutes "},
                                              {"h", 3600000, " h hr hrs hour hours "},
                                              {"d", 86400000, " d day days "},
+                                             {"", 604800000, " w wk wks week weeks "},
                                              {NULL, 0, NULL}};
 static const struct unit size_units[] = {{"B", 1, " b byte bytes "},
                                          {"kB", UINT64_C(1) << 10, " k kb ki kib "},
@@ -104,7 +105,7 @@ static bool add_term(const struct term *term, uint64_t *sum)
 static char *format(const struct unit *units, uint64_t value, char *ret_text, size_t size)
 {
     const struct unit *unit = units;
-    while (value != 0 && unit[1].name != NULL && value % unit[1].factor == 0) {
+    while (value != 0 && unit[1].name != NULL && *unit[1].name != '\0' && value % unit[1].factor == 0) {
         unit++;
     }
     (void)snprintf(ret_text, size, "%" PRIu64 "%s", value / unit->factor, unit->name);

@@ -9,7 +9,7 @@
 
 #define UNITS_TEXT_SIZE 32
 
-/* Units ms, s, min (or m), h and d, also spelled out. Only 0 needs no unit: other tools disagree on what "30"
+/* Units ms, s, min (or m), h, d and w, also spelled out. Only 0 needs no unit: other tools disagree on what "30"
  * means. Fractions of a millisecond are refused. */
 bool duration_parse(const char *text, uint64_t *ret_ms);
 

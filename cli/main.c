@@ -1,4 +1,5 @@
 /* What was typed: finds the command, and checks its arguments and options. */
+#include <ctype.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <string.h>
@@ -109,7 +110,16 @@ static int check_values(const struct command *command, const struct cli *cli)
     const char *reason = cli->options[OPTION_REASON];
     for (size_t i = 0; i < sizeof durations / sizeof durations[0]; i++) {
         const char *value = cli->options[durations[i]];
+        const char *capital = value != NULL ? strchr(value, 'M') : NULL;
         uint64_t duration_ms;
+        if (value != NULL && durations[i] != OPTION_DEADLINE && durations[i] != OPTION_FOR &&
+            (!duration_parse(value, &duration_ms) ||
+             (capital != NULL && !isalpha((unsigned char)capital[1])))) {
+            return complain(EXIT_USAGE,
+                            "--%s: expected an interval such as 30min, 12h, 30d or 2w, not \"%s\"%s",
+                            long_options[durations[i]].name, value,
+                            capital != NULL ? ": M could mean minutes or months" : "");
+        }
         if (value != NULL && !duration_parse(value, &duration_ms)) {
             return complain(EXIT_USAGE, "--%s: expected a duration such as 500ms, 30s or 5min, not \"%s\"",
                             long_options[durations[i]].name, value);

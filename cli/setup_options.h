@@ -6,7 +6,7 @@
     X(NAME, "name", "NAME", "the name of this node and its controller; default: the host name")              \
     X(ADDRESS, "address", "IP", "the address at which the other hosts reach this one")                       \
     X(NETWORK, "network", "CIDR,...", "what pg_hba.conf admits as a whole; default: this host's subnet")     \
-    X(CLIENTS, "clients", "CIDR,...", "where your applications are; admitted on both ports")                 \
+    X(CLIENTS, "clients", "CIDR,...", "subnets or addresses of your applications; admitted on both ports")   \
     X(SITE, "site", "NAME", "this host's data centre or zone")                                               \
     X(DURABILITY_SITE, "durability-site", "any|other", "other: commits wait for a standby in another site")  \
     X(VIP, "vip", "IP|none", "a virtual address that follows the primary")                                   \

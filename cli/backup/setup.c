@@ -81,6 +81,12 @@ static void show_plan(const struct cli *cli, const json_t *plan)
             DURATION(plan, "full_every_seconds"));
     }
     say(" Keep %s, and delete what is older.\n", text_of(plan, "retention"));
+    const char *given = cli->options[OPTION_AT];
+    if (given != NULL) {
+        say("  - --at %s%s is %.5s UTC. The schedule does not follow daylight saving time.\n", given,
+            given[strspn(given, "0123456789:")] == '\0' ? ", in this host's time zone," : "",
+            strlen(at) > 11 ? at + 11 : "");
+    }
     if (number_of(plan, "prove_every_seconds") > 0) {
         say("  - Test a restore every %s on a standby's host, which needs room for a second copy of the data.\n",
             DURATION(plan, "prove_every_seconds"));

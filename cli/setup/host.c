@@ -440,6 +440,9 @@ static int prepare_controller(const struct cli *cli, struct setup *setup, struct
 
 static int prepare(struct cli *cli, struct setup *setup, bool is_init, struct error *err)
 {
+    const char **clients = &cli->options[OPTION_CLIENTS], **networks = &cli->options[OPTION_NETWORK];
+    *clients = *clients != NULL ? network_tidy_list(*clients) : NULL;
+    *networks = *networks != NULL ? network_tidy_list(*networks) : NULL;
     int rv = read_wishes(cli, &setup->wishes, err);
     rv = rv == ERR_OK && cli->options[OPTION_DRY_RUN] == NULL ? setup_lock(err) : rv;
     if (rv != ERR_OK) {

@@ -97,6 +97,22 @@ const char *network_resolve(const char *name)
     return address;
 }
 
+const char *network_tidy_list(const char *text)
+{
+    const char *list = "";
+    for (text += strspn(text, ", \t"); *text != '\0'; text += strspn(text, ", \t")) {
+        const char *item = text_printf("%.*s", (int)strcspn(text, ", \t"), text);
+        const bool is_host =
+            network_normalize(item) != NULL && !ends_with(item, ".0") && !ends_with(item, ":");
+        list = text_printf("%s%s%s%s", list, *list != '\0' ? "," : "", item,
+                           !is_host                    ? ""
+                           : strchr(item, ':') != NULL ? "/128"
+                                                       : "/32");
+        text += strlen(item);
+    }
+    return list;
+}
+
 bool network_is_list(const char *text)
 {
     struct ip ip;

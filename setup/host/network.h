@@ -12,6 +12,8 @@ const char *network_normalize(const char *text);
 bool network_is_name(const char *text);
 /* Its IPv4 address; NULL if it has none. */
 const char *network_resolve(const char *name);
+/* Removes blanks, and makes a subnet of each host's address. 10.0.3.0 stays, since it more likely lacks its mask. */
+const char *network_tidy_list(const char *text);
 /* "10.0.0.0/24,fd00::/64", as pg_hba.conf accepts each item. */
 bool network_is_list(const char *text);
 /* A public subnet in @list with bits set beyond its length, as the typo 10.0.3.0/2 has; NULL: there is none. */

@@ -59,6 +59,9 @@ static void test_subnets(void **state)
         assert_false(network_is_list(bad[i]));
     }
     assert_true(network_is_list("10.0.0.0/23,fd00::/64"));
+    assert_string_equal(network_tidy_list(" 10.0.0.0/23, 10.0.3.7 fd00::7,"),
+                        "10.0.0.0/23,10.0.3.7/32,fd00::7/128");
+    assert_false(network_is_list(network_tidy_list("10.0.3.0")));
     assert_true(network_covers("10.0.0.0/23,fd00::/64", "10.0.1.255"));
     assert_true(network_covers("10.0.0.0/23,fd00::/64", "fd00::12"));
     assert_false(network_covers("10.0.0.0/23,::/0", "10.0.2.0"));
