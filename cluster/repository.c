@@ -1,9 +1,11 @@
 #include "cluster/repository.h"
 
+#include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/json_stream.h"
 #include "base/names.h"
@@ -25,6 +27,14 @@ static const char *const own_patterns[] = {"pg*",          "db-path",
 static const char *const refused_patterns[] = {"*cmd*",      "config*",     "repo-*", "repo1-host*",
                                                "repo[2-9]*", "repo1[0-9]*", NULL};
 static const char *const secret_patterns[] = {"*-key", "*-secret", "*-pass*", "*-token", NULL};
+/* If one command had its own, the backups and the archive would not fit together. */
+static const char *const shared_patterns[] = {"repo1-path",  "repo1-type",     "*-bucket",
+                                              "*-container", "repo1-cipher-*", NULL};
+static const char *const list_patterns[] = {"*exclude", "db-include",   "annotation", "*-tag",
+                                            "*-map",    "*-known-host", NULL};
+static const char *const switch_patterns[] = {"*-async",  "*-check", "*-copy",     "checksum-page*",
+                                              "*-auto",   "resume",  "*-fast",     "*link",
+                                              "*-bundle", "*-block", "*-verify-*", NULL};
 
 static bool matches(const char *const *patterns, const char *name)
 {
@@ -39,9 +49,9 @@ static bool has_only(const char *text, const char *characters)
     return *text != '\0' && text[strspn(text, characters)] == '\0';
 }
 
-static bool is_one_line(const char *text)
+static bool is_printable(const char *text, bool is_list)
 {
-    while (*text != '\0' && (unsigned char)*text >= ' ') {
+    while (*text != '\0' && ((unsigned char)*text >= ' ' || (is_list && *text == '\n'))) {
         text++;
     }
     return *text == '\0';
@@ -58,43 +68,175 @@ static char *trim(char *text)
 
 /* --- From the operator's words */
 
-static int read_section(const char *text, const char *section, json_t *options, struct error *err)
+enum rank { RANK_GLOBAL, RANK_GLOBAL_COMMAND, RANK_STANZA, RANK_STANZA_COMMAND, RANK_OTHER };
+
+/* One pass over the file, for the sections of one rank. */
+struct reading {
+    const char *stanza;
+    enum rank wanted, rank;
+    char command[STANZA_MAX + 2]; /* Of the present section, with its colon. */
+    unsigned number;
+    json_t *options, *found; /* Of earlier passes, and of this one. */
+    struct repository_remarks *remarks;
+};
+
+#define DOUBT(reading, format, ...)                                                                          \
+    (void)text_format((reading)->remarks->doubt, PHRASE_SIZE, "line %u: " format, (reading)->number,         \
+                      __VA_ARGS__)
+
+static char *fold(char *text)
 {
-    bool is_wanted = strcmp(section, "global") == 0;
-    text += starts_with(text, "\xEF\xBB\xBF") ? 3 : 0;
-    for (unsigned number = 1; *text != '\0'; number++) {
-        char buffer[LINE_MAX_BYTES];
-        const size_t length = strcspn(text, "\n");
-        if (length >= sizeof buffer) {
-            return error_set(err, ERR_INVALID, "line %u is too long", number);
-        }
-        char *line = trim(text_format(buffer, sizeof buffer, "%.*s", (int)length, text));
-        char *value = strchr(line, '=');
-        text += length + (text[length] == '\n');
-        if (*line == '[') {
-            is_wanted = strcmp(line, PHRASE("[%s]", section)) == 0;
-        } else if (*line != '\0' && *line != '#' && is_wanted) {
-            if (value != NULL) {
-                *value++ = '\0';
-            }
-            const char *name = trim(line);
-            if (value == NULL || !has_only(name, LOWER) ||
-                (!matches(own_patterns, name) &&
-                 json_object_set_new(options, name, json_string(trim(value))) != 0)) {
-                return error_set(
-                    err, ERR_INVALID,
-                    "line %u: expected an option of pgBackRest, such as repo1-s3-region=eu-west-1", number);
-            }
-        }
+    for (char *at = text; *at != '\0'; at++) {
+        *at = (char)(*at == '_' ? '-' : tolower((unsigned char)*at));
     }
-    return ERR_OK;
+    return text;
 }
 
-/* As in pgBackRest, the stanza's section overrides the global one wherever it stands. */
-int repository_read_options(const char *text, const char *stanza, json_t *options, struct error *err)
+/* Without a comment behind it, and without quotes around it. */
+static char *unwrap(char *text)
 {
-    const int code = read_section(text, "global", options, err);
-    return code != ERR_OK ? code : read_section(text, stanza, options, err);
+    char *end = *text == '"' || *text == '\'' ? strchr(text + 1, *text) : NULL;
+    if (end != NULL && strchr("#;", end[1 + strspn(end + 1, " \t")]) != NULL) {
+        *end = '\0';
+        return trim(text + 1);
+    }
+    for (char *at = text; *at != '\0'; at++) {
+        if (isblank((unsigned char)*at) && (at[1] == '#' || at[1] == ';')) {
+            *at = '\0';
+            break;
+        }
+    }
+    return trim(text);
+}
+
+static bool read_heading(struct reading *reading, char *line)
+{
+    if (!ends_with(line, "]")) {
+        return false;
+    }
+    line[strlen(line) - 1] = '\0';
+    char *name = trim(line + 1), *colon = strchr(name, ':');
+    (void)text_format(reading->command, sizeof reading->command, "%.60s%s",
+                      colon != NULL ? fold(trim(colon + 1)) : "", colon != NULL ? ":" : "");
+    name[strcspn(name, ": ")] = '\0';
+    reading->rank = strcmp(name, reading->stanza) == 0 ? (colon != NULL ? RANK_STANZA_COMMAND : RANK_STANZA)
+                    : strcasecmp(name, "global") == 0  ? (colon != NULL ? RANK_GLOBAL_COMMAND : RANK_GLOBAL)
+                                                       : RANK_OTHER;
+    if (reading->rank == RANK_OTHER && reading->wanted == RANK_OTHER) {
+        text_join(reading->remarks->left_out, PHRASE_SIZE, ", ",
+                  PHRASE("[%.63s]", has_only(name, WORD ".") ? name : "?"));
+    }
+    return true;
+}
+
+static const char *read_value(const char *name, char *value)
+{
+    if (strstr(name, "-pass") != NULL) { /* As pgBackRest does. Any other reading would lock a repository. */
+        return value;
+    }
+    value = unwrap(value);
+    if (matches(switch_patterns, name)) {
+        const char *word = PHRASE(" %s ", fold(value));
+        return strstr(" yes true on 1 ", word) != NULL    ? "y"
+               : strstr(" no false off 0 ", word) != NULL ? "n"
+                                                          : value;
+    }
+    return ends_with(name, "-type") || ends_with(name, "-style") ? fold(value) : value;
+}
+
+static bool read_option(struct reading *reading, const char *name, const char *value)
+{
+    /* The plan shows one retention, and backup and expire must agree on it. */
+    const char *key = PHRASE("%s%s", starts_with(name, "repo1-retention-") ? "" : reading->command, name);
+    const char *earlier = json_string_value(json_object_get(reading->found, key)), *other;
+    json_t *ignored;
+    void *next;
+    if (matches(own_patterns, name)) {
+        text_join(reading->remarks->left_out, PHRASE_SIZE, ", ", name);
+        return true;
+    }
+    if (earlier != NULL && !matches(list_patterns, name) && strcmp(earlier, value) != 0) {
+        DOUBT(reading, "%s is set a second time, to another value", name);
+    }
+    json_object_foreach_safe(reading->options, next, other, ignored)
+    {
+        if (ends_with(other, PHRASE(":%s", key))) { /* [STANZA] overrides [global:COMMAND]. */
+            (void)json_object_del(reading->options, other);
+        }
+    }
+    return json_object_set_new(reading->found, key,
+                               earlier != NULL && matches(list_patterns, name)
+                                   ? json_sprintf("%s\n%s", earlier, value)
+                                   : json_string(value)) == 0;
+}
+
+static bool read_line(struct reading *reading, char *line)
+{
+    char *value = strchr(line, '=');
+    if (*line == '[') {
+        return read_heading(reading, unwrap(line));
+    }
+    if (*line == '\0' || *line == '#' || *line == ';' || reading->rank != reading->wanted) {
+        return true;
+    }
+    if (reading->rank == RANK_OTHER) {
+        if (starts_with(line, "repo1-cipher-pass") &&
+            json_object_get(reading->options, "repo1-cipher-pass") == NULL) {
+            DOUBT(reading, "repo1-cipher-pass is only in the section of another stanza than \"%.63s\"",
+                  reading->stanza);
+        }
+        return true;
+    }
+    /* A key in base64 that stands alone on its line must not be quoted as a name. */
+    if (value == NULL || (value[strspn(value, "=")] == '\0' && line + strspn(line, LOWER " \t") != value)) {
+        return false;
+    }
+    *value++ = '\0';
+    const char *name = fold(trim(line));
+    return has_only(name, LOWER) && read_option(reading, name, read_value(name, trim(value)));
+}
+
+/* As in pgBackRest, a section of a higher rank overrides the others wherever it stands. */
+int repository_read_options(const char *text, const char *stanza, json_t *options,
+                            struct repository_remarks *ret_remarks, struct error *err)
+{
+    int code = ERR_OK;
+    *ret_remarks = (struct repository_remarks){0};
+    text += starts_with(text, "\xEF\xBB\xBF") ? 3 : 0;
+    for (enum rank rank = RANK_GLOBAL; rank <= RANK_OTHER && code == ERR_OK; rank++) {
+        struct reading reading = {.stanza = stanza,
+                                  .wanted = rank,
+                                  .options = options,
+                                  .found = json_object(),
+                                  .remarks = ret_remarks};
+        for (const char *at = text; *at != '\0' && code == ERR_OK;) {
+            char line[LINE_MAX_BYTES];
+            const size_t length = strcspn(at, "\n");
+            reading.number++;
+            if (length >= sizeof line) {
+                code = error_set(err, ERR_INVALID, "line %u is too long", reading.number);
+            } else if (!read_line(&reading, trim(text_format(line, sizeof line, "%.*s", (int)length, at)))) {
+                code =
+                    error_set(err, ERR_INVALID,
+                              "line %u: expected an option of pgBackRest, such as repo1-s3-region=eu-west-1",
+                              reading.number);
+            }
+            at += length + (at[length] == '\n');
+        }
+        (void)json_object_update_new(options, reading.found);
+    }
+    if (json_text_is(options, "repo1-cipher-type", "none") &&
+        json_object_get(options, "repo1-cipher-pass") != NULL) {
+        (void)text_format(ret_remarks->doubt, PHRASE_SIZE,
+                          "repo1-cipher-pass has no effect with repo1-cipher-type=none");
+    }
+    return code;
+}
+
+bool repository_has_odd_passphrase(const json_t *options)
+{
+    const char *passphrase = json_text_at(options, "repo1-cipher-pass");
+    return strcmp(unwrap(TEXT("%s", passphrase)), passphrase) != 0;
 }
 
 static void set_default(json_t *options, const char *name, const char *value)
@@ -104,18 +246,26 @@ static void set_default(json_t *options, const char *name, const char *value)
     }
 }
 
-static int place(const char *location, json_t *options, struct error *err)
+char *repository_tidy_location(const char *location, char ret_location[PHRASE_SIZE])
 {
+    (void)text_format(ret_location, PHRASE_SIZE, "%s", trim(PHRASE("%s", location)));
+    for (size_t end = strlen(ret_location); end > 1 && ret_location[end - 1] == '/'; end--) {
+        ret_location[end - 1] = '\0';
+    }
+    ret_location[0] = (char)(starts_with(ret_location, "S3:") ? 's' : ret_location[0]);
+    return ret_location;
+}
+
+static int place(const char *given, json_t *options, struct error *err)
+{
+    const char *location = repository_tidy_location(given, (char[PHRASE_SIZE]){0});
     const bool is_s3 = starts_with(location, "s3://");
     const char *bucket = is_s3 ? location + strlen("s3://") : location;
     const size_t length = strcspn(bucket, "/");
     if (strlen(location) > LOCATION_MAX || (is_s3 ? length == 0 : *location != '/')) {
         return error_set(err, ERR_INVALID, "--repo: expected s3://BUCKET/PATH or an absolute path");
     }
-    char *path = PHRASE("%s", bucket[length] == '\0' ? "/" : bucket + length);
-    for (size_t end = strlen(path); end > 1 && path[end - 1] == '/'; end--) {
-        path[end - 1] = '\0';
-    }
+    const char *path = bucket[length] == '\0' ? "/" : bucket + length;
     if (is_s3 || json_text_is(options, "repo1-type", "s3")) {
         (void)json_object_set_new(options, "repo1-type", json_string(is_s3 ? "s3" : "posix"));
     }
@@ -157,6 +307,25 @@ static int complete(json_t *options, struct error *err)
     return ERR_OK;
 }
 
+/* An older agent refuses these in "options". It gets the last value of a list, as from an older command line. */
+static json_t *split_off(json_t *options)
+{
+    json_t *more = NULL, *value;
+    const char *key;
+    void *next;
+    json_object_foreach_safe(options, next, key, value)
+    {
+        const char *last = strrchr(json_string_value(value), '\n');
+        if (strchr(key, ':') != NULL || (last != NULL && matches(list_patterns, key))) {
+            more = more != NULL ? more : json_object();
+            (void)json_object_set(more, key, value);
+            (void)(strchr(key, ':') != NULL ? json_object_del(options, key)
+                                            : json_object_set_new(options, key, json_string(last + 1)));
+        }
+    }
+    return more;
+}
+
 json_t *repository_define(const char *location, const char *stanza, json_t *options, struct error *err)
 {
     if ((location != NULL && place(location, options, err) != ERR_OK) || complete(options, err) != ERR_OK) {
@@ -168,9 +337,10 @@ json_t *repository_define(const char *location, const char *stanza, json_t *opti
     const char *store = json_text_at(options, strcmp(type, "azure") == 0  ? "repo1-azure-container"
                                               : strcmp(type, "sftp") == 0 ? "repo1-sftp-host"
                                                                           : PHRASE("repo1-%s-bucket", type));
-    json_t *definition = json_pack("{s:o*, s:o*, s:o}", "location",
-                                   json_printable(is_path ? path : PHRASE("%s://%s%s", type, store, path)),
-                                   "stanza", json_string(stanza), "options", options);
+    json_t *definition =
+        json_pack("{s:o*, s:o*, s:o, s:o*}", "location",
+                  json_printable(is_path ? path : PHRASE("%s://%s%s", type, store, path)), "stanza",
+                  json_string(stanza), "options", options, "more", split_off(options));
     if (repository_check(definition, err) != ERR_OK) {
         json_decref(definition);
         return NULL;
@@ -180,28 +350,49 @@ json_t *repository_define(const char *location, const char *stanza, json_t *opti
 
 /* --- A definition from anywhere */
 
+json_t *repository_list_options(const json_t *definition)
+{
+    json_t *options = json_object();
+    (void)json_object_update(options, json_object_get(definition, "options"));
+    (void)json_object_update(options, json_object_get(definition, "more"));
+    return options;
+}
+
+static int check_option(const char *key, const json_t *value, struct error *err)
+{
+    const char *name = strchr(key, ':') != NULL ? strchr(key, ':') + 1 : key;
+    if (!has_only(key, LOWER ":") || *key == ':' || !has_only(name, LOWER) || matches(own_patterns, name) ||
+        matches(refused_patterns, name)) {
+        return error_set(err, ERR_INVALID,
+                         "the option %.60s is not supported: pgregent uses one repository, repo1, which each "
+                         "host reaches directly",
+                         key);
+    }
+    if (name != key && matches(shared_patterns, name)) {
+        return error_set(err, ERR_INVALID,
+                         "the option %.60s must be the same for all commands: move it to [global]", name);
+    }
+    if (json_string_length(value) == 0 ||
+        !is_printable(json_string_value(value), matches(list_patterns, name))) {
+        return error_set(err, ERR_INVALID, "the option %.60s needs a value, on one line", name);
+    }
+    return ERR_OK;
+}
+
 int repository_check(const json_t *definition, struct error *err)
 {
-    const char *name, *stanza = json_text_at(definition, "stanza");
-    json_t *value;
+    const char *key, *stanza = json_text_at(definition, "stanza");
     if (!has_only(stanza, WORD) || strlen(stanza) > STANZA_MAX) {
         return error_set(err, ERR_INVALID, "a stanza's name consists of letters, digits, _ and -");
     }
-    json_object_foreach(json_object_get(definition, "options"), name, value)
+    int code = ERR_OK;
+    json_t *options = repository_list_options(definition), *value;
+    json_object_foreach(options, key, value)
     {
-        if (!has_only(name, LOWER) || matches(own_patterns, name) || matches(refused_patterns, name)) {
-            return error_set(
-                err, ERR_INVALID,
-                "the option %.60s is not supported: pgregent uses one repository, repo1, which each "
-                "host reaches directly",
-                name);
-        }
-        if (!json_is_string(value) || *json_string_value(value) == '\0' ||
-            !is_one_line(json_string_value(value))) {
-            return error_set(err, ERR_INVALID, "the option %.60s needs a value, on one line", name);
-        }
+        code = code == ERR_OK ? check_option(key, value, err) : code;
     }
-    return ERR_OK;
+    json_decref(options);
+    return code;
 }
 
 char *repository_id(const json_t *definition, char ret_id[REPOSITORY_ID_SIZE])
@@ -225,8 +416,8 @@ void repository_hide_secrets(const json_t *definition, char *text)
 {
     enum { SHORTEST = 4 }; /* A shorter one would blot out ordinary words. */
     const char *name;
-    json_t *value;
-    json_object_foreach(json_object_get(definition, "options"), name, value)
+    json_t *options = repository_list_options(definition), *value;
+    json_object_foreach(options, name, value)
     {
         const size_t length = json_string_length(value);
         for (char *at = text; length >= SHORTEST && matches(secret_patterns, name) &&
@@ -235,6 +426,7 @@ void repository_hide_secrets(const json_t *definition, char *text)
             (void)memset(at, '*', length);
         }
     }
+    json_decref(options);
 }
 
 /* --- archive_command */

@@ -2,6 +2,9 @@
  *
  *     {"location": "s3://bucket/main", "stanza": "main", "salt": "…", "options": {"repo1-s3-key": "…"}}
  *
+ * The optional member "more" has what an agent of 0.4.0 would refuse as an option, and ignores there: the options of one
+ * command, as "archive-push:process-max", and those with several values, one on each line.
+ *
  * It holds the keys, so no controller sees it. Root gives it to the agent of one host, and the other agents fetch it from
  * there with the verb `repository`, which only an agent of the cluster may use. The controllers know its hash, the *id*,
  * and can only choose among the definitions that root has made.
@@ -49,13 +52,29 @@
 
 enum { REPOSITORY_ID_SIZE = 33, BACKUP_PORT = 7435 };
 
-/* Adds the options in the text of a pgBackRest configuration file to @options. Of the sections it takes the global
- * one and that of @stanza, and leaves out what belongs to one host. ERR_INVALID never quotes a value. */
-int repository_read_options(const char *text, const char *stanza, json_t *options, struct error *err);
+/* Each is "" if there is nothing to say. */
+struct repository_remarks {
+    char left_out[PHRASE_SIZE]; /* The options about one host, and the sections of other stanzas. */
+    char doubt[PHRASE_SIZE];    /* The file was read as 0.4.0 read it, but may mean something else. */
+};
+
+/* Adds the options for @stanza in the text of a pgBackRest configuration file to @options, in the form of
+ * repository_list_options(). No remark or error quotes a value. */
+int repository_read_options(const char *text, const char *stanza, json_t *options,
+                            struct repository_remarks *ret_remarks, struct error *err);
+
+/* Does the passphrase seem to have quotes around it, or a comment behind it? Those are part of it. */
+bool repository_has_odd_passphrase(const json_t *options);
+
+/* Without blanks around it, and without slashes at its end. */
+char *repository_tidy_location(const char *location, char ret_location[PHRASE_SIZE]);
 
 /* Takes over @options, and adds the defaults. @location is s3://BUCKET/PATH or an absolute path; NULL: the options name
  * it. The result has no salt yet. NULL: see @err. */
 json_t *repository_define(const char *location, const char *stanza, json_t *options, struct error *err);
+
+/* A new object with "options" and "more" together. */
+json_t *repository_list_options(const json_t *definition);
 
 /* ERR_INVALID unless @definition can be written to a configuration file, and names no program. */
 int repository_check(const json_t *definition, struct error *err);

@@ -6,12 +6,13 @@
 
 #include "base/file.h"
 #include "base/json_stream.h"
+#include "base/units.h"
 #include "cli/backup/internal.h"
 #include "cluster/repository.h"
 #include "setup/setup.h"
 #include "yaml/tree.h"
 
-enum { SALT_BYTES = 16, KEEP_DAYS_MOST = 36500 };
+enum { SALT_BYTES = 16, KEEP_DAYS_MOST = 36500, DAY_MS = 86400000 };
 
 static bool is_elsewhere;   /* The offered repository is not the cluster's present one. */
 static const char *offered; /* The file that this command has added. */
@@ -65,23 +66,53 @@ static void keep_days(json_t *options, long days)
     put_text(options, "repo1-retention-full", text_printf("%ld", days));
 }
 
+static void warn_if(bool is_so, const char *message, const char *detail)
+{
+    if (is_so) {
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = PHRASE("--repo-config: %s", message), .detail = detail));
+    }
+}
+
+static int read_file(const struct cli *cli, const char *path, const char *stanza, json_t *options,
+                     struct error *err)
+{
+    struct repository_remarks remarks;
+    char *text = NULL;
+    size_t length;
+    if (file_read(path, &text, &length, err) != ERR_OK ||
+        (repository_read_options(keep_memory(text), stanza, options, &remarks, err) != ERR_OK &&
+         error_wrap(err, "%s", path) != ERR_OK)) {
+        return ERR_INVALID;
+    }
+    /* A restore must take the file that made the backups. */
+    if (*remarks.doubt != '\0' && cli->options[OPTION_TO] == NULL) {
+        return error_set(err, ERR_INVALID, "%s: %s", path, remarks.doubt);
+    }
+    warn_if(*remarks.doubt != '\0', remarks.doubt, NULL);
+    warn_if(*remarks.left_out != '\0', PHRASE("not used: %s", remarks.left_out),
+            PHRASE("The stanza is \"%s\", and each agent sets the options about its own host.", stanza));
+    warn_if(repository_has_odd_passphrase(options), "the quotes or the comment are part of repo1-cipher-pass",
+            NULL);
+    return ERR_OK;
+}
+
 static int read_options(const struct cli *cli, const char *stanza, json_t *options, struct error *err)
 {
     const char *path = cli->options[OPTION_REPO_CONFIG], *keep = cli->options[OPTION_KEEP];
-    char *text = NULL, *end = NULL;
-    size_t length;
-    if (path != NULL && (file_read(path, &text, &length, err) != ERR_OK ||
-                         (repository_read_options(keep_memory(text), stanza, options, err) != ERR_OK &&
-                          error_wrap(err, "%s", path) != ERR_OK))) {
+    uint64_t ms;
+    if (path != NULL && read_file(cli, path, stanza, options, err) != ERR_OK) {
         return ERR_INVALID;
     }
-    const long days = keep == NULL ? 0 : strtol(keep, &end, 10);
-    if (keep != NULL && (days < 1 || days > KEEP_DAYS_MOST || (*end != '\0' && strcmp(end, "d") != 0))) {
-        return error_set(err, ERR_INVALID, "--keep: expected a number of days, such as 14");
+    if (keep == NULL) {
+        return ERR_OK;
     }
-    if (keep != NULL) {
-        keep_days(options, days);
+    if (!(duration_parse(keep, &ms) || duration_parse(PHRASE("%sd", keep), &ms)) || ms == 0 ||
+        ms % DAY_MS != 0 || ms / DAY_MS > KEEP_DAYS_MOST) {
+        return error_set(err, ERR_INVALID,
+                         "--keep: expected whole days or weeks, such as 14, 30d or 2w, not \"%s\"", keep);
     }
+    keep_days(options, (long)(ms / DAY_MS));
     return ERR_OK;
 }
 
@@ -91,14 +122,16 @@ static json_t *define(const struct cli *cli, const json_t *present, struct error
     const char *stanza = cli->options[OPTION_STANZA] != NULL ? cli->options[OPTION_STANZA]
                          : present != NULL                   ? text_of(present, "stanza")
                                                              : cli->arguments[0];
-    json_t *options = json_object(), *before = keep_json(json_deep_copy(json_object_get(present, "options")));
+    json_t *options = json_object(), *before = keep_json(repository_list_options(present));
     if (read_options(cli, stanza, options, err) != ERR_OK) {
         json_decref(options);
         return NULL;
     }
+    char given[PHRASE_SIZE], known[PHRASE_SIZE];
     const bool is_other = cli->options[OPTION_REPO] != NULL
                               ? cli->options[OPTION_REPO_CONFIG] != NULL ||
-                                    strcmp(cli->options[OPTION_REPO], text_of(present, "location")) != 0
+                                    strcmp(repository_tidy_location(cli->options[OPTION_REPO], given),
+                                           repository_tidy_location(text_of(present, "location"), known)) != 0
                               : json_object_get(options, "repo1-path") != NULL;
     /* The number and its unit go together: without a unit, pgBackRest counts backups and not days. */
     const bool has_retention = json_object_get(options, "repo1-retention-full") != NULL;
@@ -115,6 +148,8 @@ static json_t *define(const struct cli *cli, const json_t *present, struct error
     if (definition == NULL) {
         return NULL;
     }
+    warn_if(json_object_get(options, "repo1-s3-key") != NULL && !json_text_is(options, "repo1-type", "s3"),
+            "not used: the options for S3, since the repository is of another type", NULL);
     is_elsewhere = !json_text_is(present, "location", text_of(definition, "location")) ||
                    !json_text_is(present, "stanza", stanza);
     /* A repository does not record its retention, and a restore must not shorten it. */

@@ -17,6 +17,7 @@
 #define S3_KEYS "repo1-s3-region=eu-west-1\nrepo1-s3-key=AKIAEXAMPLE\nrepo1-s3-key-secret=" SECRET "\n"
 
 static struct error err;
+static struct repository_remarks remarks;
 static json_t *definition;
 
 /* Returns the options of the definition, or NULL. */
@@ -26,7 +27,7 @@ static const json_t *define_stanza(const char *location, const char *stanza, con
     json_decref(definition);
     definition = NULL;
     err = (struct error){0};
-    if (repository_read_options(file, stanza, options, &err) == ERR_OK) {
+    if (repository_read_options(file, stanza, options, &remarks, &err) == ERR_OK) {
         definition = repository_define(location, stanza, options, &err);
     } else {
         json_decref(options);
@@ -57,7 +58,7 @@ static void expect_read(const char *file, const char *expected)
     char lines[PHRASE_SIZE] = "";
     const char *name;
     json_t *options = json_object(), *value;
-    assert_int_equal(repository_read_options(file, "main", options, &err), ERR_OK);
+    assert_int_equal(repository_read_options(file, "main", options, &remarks, &err), ERR_OK);
     json_object_foreach(options, name, value)
     {
         (void)snprintf(lines + strlen(lines), sizeof lines - strlen(lines), "%s=%s\n", name,
@@ -85,12 +86,78 @@ static void test_a_file_from_any_editor(void **state)
     expect_read("repo1-cipher-pass=a=b #c [d]==\n", "repo1-cipher-pass=a=b #c [d]==\n");
 }
 
-static void test_only_the_global_section_and_the_stanza_count(void **state)
+static void test_ordinary_spellings(void **state)
+{
+    static const char *const cases[][2] = {
+        {"process-max=\"2\"", "process-max=2\n"},
+        {"repo1-s3-key-secret = 'Ab#c ;d' # the new one", "repo1-s3-key-secret=Ab#c ;d\n"},
+        {"repo1-s3-key-secret=Ab#c;d==\t; the new one", "repo1-s3-key-secret=Ab#c;d==\n"},
+        {"repo1-path=/Bob's # NFS", "repo1-path=/Bob's\n"},
+        {"; a=b\n[ Global ] # all\nCompress_Type=ZST", "compress-type=zst\n"},
+        {"repo1-s3-uri-style=\"Path\"", "repo1-s3-uri-style=path\n"},
+        {"start-fast=Yes\nrepo1-storage-verify-tls=false\nresume=N",
+         "start-fast=y\nrepo1-storage-verify-tls=n\nresume=n\n"},
+        {"repo1-s3-bucket=Yes\narchive-mode=off", "repo1-s3-bucket=Yes\narchive-mode=off\n"},
+        {"process-max=2\nprocess-max=2", "process-max=2\n"},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        expect_read(cases[i][0], cases[i][1]);
+        assert_string_equal(remarks.doubt, "");
+        assert_string_equal(remarks.left_out, "");
+    }
+}
+
+static void test_a_passphrase_is_taken_as_it_stands(void **state)
+{
+    (void)state;
+    for (const char *const *odd = ARGUMENTS("\"a b\"", "'a'", "a # b", "\"a\" ; b"); *odd != NULL; odd++) {
+        const json_t *options = define("/repo", PHRASE("repo1-cipher-pass=%s\n", *odd));
+        assert_string_equal(json_text_at(options, "repo1-cipher-pass"), *odd);
+        assert_true(repository_has_odd_passphrase(options));
+    }
+    assert_false(repository_has_odd_passphrase(define("/repo", "repo1-cipher-pass=\"A#b\"c d;\n")));
+    assert_false(repository_has_odd_passphrase(define("/repo", "")));
+}
+
+static void test_a_file_that_contradicts_itself_is_doubted(void **state)
+{
+    (void)state;
+    expect_read("repo1-cipher-pass=" SECRET "\n\nrepo1-cipher-pass=two", "repo1-cipher-pass=two\n");
+    assert_string_equal(remarks.doubt, "line 3: repo1-cipher-pass is set a second time, to another value");
+    expect_read("[Main]\nrepo1-cipher-pass=" SECRET, "");
+    assert_string_equal(remarks.doubt,
+                        "line 2: repo1-cipher-pass is only in the section of another stanza than \"main\"");
+    expect_read("[other]\nrepo1-cipher-pass=one\n[main]\nrepo1-cipher-pass=two", "repo1-cipher-pass=two\n");
+    assert_string_equal(remarks.doubt, "");
+    (void)define("/repo", "repo1-cipher-type=none\nrepo1-cipher-pass=" SECRET);
+    assert_non_null(strstr(remarks.doubt, "repo1-cipher-type=none"));
+}
+
+static void test_sections_rank_as_in_pgbackrest(void **state)
 {
     (void)state;
     expect_read(
-        "[global]\na=1\nb=1\n[other]\na=3\nno option\n[global:archive-push]\nc=3\n[main2]\nd=3\n[main]\nb=2\n",
-        "a=1\nb=2\n");
+        "[main:backup]\nb=4\n[global]\na=1\nb=1\n[other]\na=3\nno option\n[global:archive-push]\nb=3\nc=3\n"
+        "[main2]\nd=3\n[main]\nb=2\n",
+        "a=1\nb=2\narchive-push:c=3\nbackup:b=4\n");
+    assert_string_equal(remarks.left_out, "[other], [main2]");
+    expect_read("[global:backup]\nrepo1-retention-full=2\n", "repo1-retention-full=2\n");
+    expect_refusal("/repo", "[global:backup]\nrepo1-cipher-pass=" SECRET,
+                   "repo1-cipher-pass must be the same");
+    expect_refusal("/repo", "[global:backup]\ncmd=x", "backup:cmd is not supported");
+    expect_refusal("/repo", "a=1\n[global\n", "line 2:");
+}
+
+static void test_what_an_older_agent_would_refuse_is_kept_apart(void **state)
+{
+    json_t *more = json_pack("{s:s, s:s}", "exclude", "a\nb", "archive-push:process-max", "3");
+    const json_t *options = define("/repo", "exclude=a\nexclude=b\n[global:archive-push]\nprocess-max=3\n");
+    (void)state;
+    assert_string_equal(json_text_at(options, "exclude"), "b");
+    assert_null(json_object_get(options, "archive-push:process-max"));
+    assert_true(json_equal(json_object_get(definition, "more"), more));
+    json_decref(more);
 }
 
 static void test_the_stanza_overrides_the_global_section_in_any_order(void **state)
@@ -106,6 +173,8 @@ static void test_options_of_one_host_are_left_out(void **state)
         "pg1-path=/data\npg2-host=db2\nlog-level-file=debug\nlock-path=/tmp\nspool-path=/tmp\ndelta=y\n"
         "backup-standby=y\nrecovery-option=a=b\ntls-server-port=1\nlink-all=y\nprocess-max=4\n",
         "process-max=4\n");
+    assert_string_equal(remarks.left_out, "pg1-path, pg2-host, log-level-file, lock-path, spool-path, delta, "
+                                          "backup-standby, recovery-option, tls-server-port, link-all");
 }
 
 static void test_a_bad_line_is_named_by_its_number_alone(void **state)
@@ -114,7 +183,7 @@ static void test_a_bad_line_is_named_by_its_number_alone(void **state)
     (void)state;
     expect_refusal("/repo", "a=1\r\n\r\n" SECRET "\r\n", "line 3:");
     expect_refusal("/repo", "repo1-s3-key-secret: " SECRET "==\n", "line 1:");
-    expect_refusal("/repo", "AWS_SECRET_ACCESS_KEY=" SECRET "\n", "line 1:");
+    expect_refusal("/repo", "Ab" SECRET "==\n", "line 1:");
     expect_refusal("/repo", "=" SECRET "\n", "line 1:");
     expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\xFF\n", "line 1:");
     (void)memset(file + strlen(file), 'x', sizeof file - 1 - strlen(file));
@@ -143,7 +212,7 @@ static void test_a_path_and_the_defaults(void **state)
                                  "main", "options", "repo1-path", "/mnt/repo", "repo1-retention-full-type",
                                  "time", "repo1-retention-full", "14", "compress-type", "zst");
     (void)state;
-    (void)define("/mnt/repo//", "");
+    (void)define(" /mnt/repo// ", "");
     assert_true(json_equal(definition, expected));
     (void)define(NULL, "repo1-path=/mnt/repo\n");
     assert_true(json_equal(definition, expected));
@@ -279,7 +348,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_a_file_from_any_editor),
-        TEST(test_only_the_global_section_and_the_stanza_count),
+        TEST(test_ordinary_spellings),
+        TEST(test_a_passphrase_is_taken_as_it_stands),
+        TEST(test_a_file_that_contradicts_itself_is_doubted),
+        TEST(test_sections_rank_as_in_pgbackrest),
+        TEST(test_what_an_older_agent_would_refuse_is_kept_apart),
         TEST(test_the_stanza_overrides_the_global_section_in_any_order),
         TEST(test_options_of_one_host_are_left_out),
         TEST(test_a_bad_line_is_named_by_its_number_alone),
