@@ -82,6 +82,13 @@ static void test(struct job *job)
             strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10)) {
         (void)unlink(TOKEN_PATH(&survey.repository));
     }
+    if (survey.catalog.system_identifier == 0 &&
+        repository_has_odd_passphrase(json_object_get(survey.repository.definition, "options"))) {
+        job_refuse(job, PROBLEM(.code = "repository_unusable",
+                                .message = "repo1-cipher-pass has quotes around it or a comment behind it",
+                                .detail = "pgBackRest would take those as part of the passphrase, for good.",
+                                .hint = "Remove them, or choose another passphrase."));
+    }
     json_t *shown = describe(job, &survey.repository);
     const bool has_timeout =
         server_show(job, "archive_timeout", &program) != NULL && strcmp(program.output, "0") != 0;

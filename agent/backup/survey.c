@@ -29,13 +29,12 @@ void survey_open(struct job *job, struct survey *ret_survey)
     if (!catalog_read_info(info, &ret_survey->catalog)) {
         const json_t *repository = json_array_get(json_object_get(json_array_get(info, 0), "repo"), 0);
         const char *message = json_text_at(json_object_get(repository, "status"), "message");
+        (void)store_find_error(ret_survey->repository.definition, TEXT("ERROR: []: %s", message), error);
         job_refuse(job, PROBLEM(.code = "repository_unusable",
                                 .message = PHRASE("cannot read the backup repository %s",
                                                   ret_survey->repository.location),
-                                .detail = PHRASE("pgBackRest: %s",
-                                                 store_find_error(ret_survey->repository.definition,
-                                                                  TEXT("ERROR: []: %s", message), error)),
-                                .hint = REPOSITORY_HINT));
+                                .detail = PHRASE("pgBackRest: %s", error),
+                                .hint = pgbackrest_hint(error, REPOSITORY_HINT)));
     }
     json_decref(info);
 }

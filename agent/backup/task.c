@@ -13,6 +13,7 @@
 #include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "agent/worker/aside.h"
+#include "agent/worker/store.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/repository.h"
@@ -170,11 +171,8 @@ json_t *task_describe_all(const struct agent_config *config)
             (void)json_object_set_new(tasks, *slot, state);
         }
     }
-    char *text = file_load(TEXT("%s/" PGBACKREST_CONFIG, config->state_dir));
-    const bool is_outdated = text == NULL || strstr(text, TEXT("\npg1-path=%s\n", config->data_dir)) == NULL;
-    free(text);
     return json_pack(
-        "{s:b, s:o*, s:o, s:o}", "is_outdated", is_outdated, "repository",
+        "{s:b, s:o*, s:o, s:o}", "is_outdated", store_is_outdated(config), "repository",
         json_printable(file_head(TEXT("%s/" BACKUP_ID_IN_USE, config->state_dir), id, sizeof id)), "tasks",
         tasks, "kept", aside_list_kept(config));
 }

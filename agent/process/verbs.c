@@ -20,6 +20,7 @@
 #include "agent/worker/admit.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
+#include "agent/worker/pusher.h"
 #include "agent/worker/backoff.h"
 #include "agent/worker/certificates.h"
 #include "agent/worker/clone.h"
@@ -74,6 +75,7 @@ static void verb_rejoin_when_due(struct job *job)
 static void verb_archive(struct job *job)
 {
     struct error err = {0};
+    pusher_forget_done(job->config, job->data);
     job->result = archive_queue(job->data, job->arguments, &err);
     if (job->result == NULL) {
         (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, error_problem(&err));

@@ -13,6 +13,7 @@
 #include "agent/postmaster.h"
 #include "agent/worker/archive.h"
 #include "agent/worker/program.h"
+#include "agent/worker/pusher.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 
@@ -115,11 +116,13 @@ static uint64_t read_counter(pid_t pid, const char *file, const char *label)
 }
 
 /* Changes whenever one of its processes reads, writes or wakes up, as one does that flushes to a slow share. */
-static uint64_t measure_work(pid_t archiver)
+static uint64_t measure_work(const struct agent_config *config, pid_t archiver)
 {
     struct processes group;
     uint64_t sum = 0;
-    (void)processes_find(is_in_group, &archiver, &group);
+    if (pusher_find(config, &group) == 0) { /* Otherwise the command only polls. */
+        (void)processes_find(is_in_group, &archiver, &group);
+    }
     for (size_t i = 0; i < group.n; i++) {
         pid_t pid = group.pids[i];
         if (pid == archiver && group.n > 1) {
@@ -163,10 +166,10 @@ static bool is_overdue(const struct hold *hold)
            hold->looked_ms >= hold->moved_ms + HANGS_AFTER_MS;
 }
 
-static bool await_file(struct hold *hold, uint64_t limit_ms)
+static bool await_file(const struct agent_config *config, struct hold *hold, uint64_t limit_ms)
 {
     for (uint64_t end_ms = clock_now_ms() + limit_ms; is_busy(hold->archiver); uv_sleep(LOOK_EVERY_MS)) {
-        uint64_t work = measure_work(hold->archiver);
+        uint64_t work = measure_work(config, hold->archiver);
         hold->looked_ms = clock_now_ms();
         hold->moved_ms = work != hold->work ? hold->looked_ms : hold->moved_ms;
         hold->work = work;
@@ -180,7 +183,7 @@ static bool await_file(struct hold *hold, uint64_t limit_ms)
 bool archiver_await(const struct agent_config *config, const char *data, uint64_t limit_ms)
 {
     struct hold hold = continue_hold(config, signal_archiver(data, SIGTERM));
-    return await_file(&hold, limit_ms);
+    return await_file(config, &hold, limit_ms);
 }
 
 /* --- A hold before a stop that may not come */
@@ -200,7 +203,7 @@ void verb_hold_archiver(struct job *job)
     if (hold.archiver != 0) {
         write_hold(job->config, &hold);
         (void)kill(hold.archiver, SIGTERM);
-        waits = !await_file(&hold, job_remaining_ms(job) / 2) && !is_overdue(&hold);
+        waits = !await_file(job->config, &hold, job_remaining_ms(job) / 2) && !is_overdue(&hold);
         write_hold(job->config, &hold);
     }
     job->result = json_pack("{s:b}", "waits", waits);

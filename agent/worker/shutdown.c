@@ -11,6 +11,7 @@
 #include "agent/worker/archive.h"
 #include "agent/worker/archiver.h"
 #include "agent/worker/last_wal.h"
+#include "agent/worker/pusher.h"
 #include "agent/worker/server.h"
 #include "agent/worker/unit.h"
 #include "agent/worker/wal.h"
@@ -74,6 +75,8 @@ static void end_processes(struct job *job, pid_t spared)
         }
         uv_sleep(5);
     }
+    pusher_end(
+        job->config); /* It would go on archiving a former primary's WAL, even while that is rewound. */
 }
 
 /* An immediate shutdown, whatever the archiver is doing. */

@@ -14,8 +14,20 @@ struct repository {
 /* NULL unless the file of @id is there and has that id. */
 json_t *store_read_definition(const struct agent_config *config, const char *id);
 
-/* The first error in pgBackRest's @output, or else its last lines: on one line, and without the keys of @definition. */
+/* If @line begins a message of pgBackRest: its level, such as "WARN: ", with the rest in @ret_text. Otherwise NULL. */
+const char *store_read_level(const char *line, const char **ret_text);
+
+/* The errors in pgBackRest's @output and then its warnings, or else its last lines: on one line, and without the keys of
+ * @definition. A text that has to be cut goes to the log in full. */
 char *store_find_error(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE]);
+/* Only the warnings, which always go to the log; "" if there are none. */
+char *store_find_warnings(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE]);
+
+/* For a restore: the operator's process-max if it is above 1, else the usable processors up to 16. */
+unsigned store_count_processes(const json_t *definition);
+
+/* Was archive_command's configuration written for another data directory or host, or by an older agent? */
+bool store_is_outdated(const struct agent_config *config);
 
 /* The one that the job's arguments name. It is fetched from their source if this host lacks it. */
 void store_open_repository(struct job *job, struct repository *ret_repository);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "agent/worker/catalog.h"
+#include "agent/worker/store.h"
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"
@@ -27,6 +28,10 @@ static void check_lines(const json_t *definition)
         assert(*name != '\0' && strpbrk(name, "[]#= \r\n") == NULL && strstr(name, "cmd") == NULL);
         assert(json_string_length(value) > 0 && strpbrk(json_string_value(value), "\r\n") == NULL);
     }
+    json_object_foreach(json_object_get(definition, "more"), name, value)
+    {
+        assert(*name != '\0' && strpbrk(name, "[]#= \r\n") == NULL && json_string_length(value) > 0);
+    }
 }
 
 void fuzz_repository(const uint8_t *bytes, size_t length)
@@ -36,13 +41,15 @@ void fuzz_repository(const uint8_t *bytes, size_t length)
     char id[REPOSITORY_ID_SIZE], command[PHRASE_SIZE];
     json_t *options = json_object(), *definition = NULL;
     struct error err;
-    if (repository_read_options(file, stanza, options, &err) == ERR_OK) {
+    struct repository_remarks remarks;
+    if (repository_read_options(file, stanza, options, &remarks, &err) == ERR_OK) {
         definition =
             repository_define(*location != '\0' ? location : NULL, stanza, json_incref(options), &err);
     }
     if (definition != NULL) {
         const char *secret = json_text_at(options, "repo1-s3-key-secret");
         check_lines(definition);
+        (void)repository_has_odd_passphrase(options);
         assert(repository_is_id(repository_id(definition, id)));
         assert(repository_owns_command("/state", repository_archive_command("/state", stanza, command)));
         repository_hide_secrets(definition, file);
@@ -51,6 +58,17 @@ void fuzz_repository(const uint8_t *bytes, size_t length)
     json_decref(definition);
     json_decref(options);
     free(text);
+}
+
+void fuzz_pgbackrest(const uint8_t *bytes, size_t length)
+{
+    char *output = strndup((const char *)bytes, length), text[PHRASE_SIZE];
+    json_t *definition = json_pack("{s:{s:s}}", "options", "repo1-cipher-pass", "hunter2");
+    assert(strstr(store_find_error(definition, output, text), "hunter2") == NULL &&
+           strchr(text, '\n') == NULL);
+    assert(strstr(store_find_warnings(definition, output, text), "hunter2") == NULL);
+    json_decref(definition);
+    free(output);
 }
 
 static void check_backup(const struct catalog *catalog, const struct backup *backup)

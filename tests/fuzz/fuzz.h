@@ -37,6 +37,7 @@ void fuzz_timestamp(const uint8_t *bytes, size_t length); /* The time of a sched
 void fuzz_wal_tail(const uint8_t *bytes, size_t length);  /* The last WAL of a standby, in small pages. */
 /* A line each for --repo and the stanza, and then the file of --repo-config. */
 void fuzz_repository(const uint8_t *bytes, size_t length);
+void fuzz_pgbackrest(const uint8_t *bytes, size_t length);
 /* Separated by "|": pgBackRest's info, its listing of the archive, a timeline, and its history file. */
 void fuzz_catalog(const uint8_t *bytes, size_t length);
 void fuzz_probe(const uint8_t *bytes,

@@ -34,6 +34,7 @@ static const struct target {
     {"agent", fuzz_agent, NULL},
     {"setup", fuzz_setup, NULL},
     {"repository", fuzz_repository, NULL},
+    {"pgbackrest", fuzz_pgbackrest, NULL},
     {"catalog", fuzz_catalog, NULL},
     {"drift", fuzz_drift, NULL},
     {"timestamp", fuzz_timestamp, NULL},

@@ -55,7 +55,9 @@ def test_wrong_keys(site, command):
     with unchanged(site):
         refuse(site, f"{command} {site.repo(repo1_s3_key_secret='wrong-secret')}", "403", "signature")
         refuse(site, f"{command} {site.repo(repo1_s3_key='wrong-key')}", "403", "Access Key")
-        refuse(site, f"{command} {site.repo(repo1_cipher_pass='wrong-secret')}", "cannot read the backup repository")
+        refuse(site, f"{command} {site.repo(repo1_cipher_pass='wrong-secret')}", "cannot read the backup repository",
+               "Check repo1-cipher-pass")
+        refuse(site, f"{command} {site.repo(repo1_storage_ca_file=None)}", "certificate", "repo1-storage-ca-file")
         assert "repo1-s3-key=" in site.cli(f"{command} {site.repo(repo1_s3_key=None)}", expect=2)
 
 
@@ -83,6 +85,10 @@ def test_times_that_cannot_be_restored(site):
     day = datetime.timedelta(days=1)
     with unchanged(site):
         for time, cause in {f"{now():%F %T}": "has no time zone", "yesterday": "has no time zone",
+                            f"{now():%F %T} UTC+1": "is ambiguous", f"{now():%a %b %d %Y %T} GMT+0100": "is ambiguous",
+                            f"{now():%F %T} IST": "is ambiguous", f"{now():%a %b %d %T IST %Y}": "is ambiguous",
+                            "2026-03-29 02:30 Europe/Berlin": "does not exist",
+                            "25 Oct 2026 02:30 Europe/Berlin": "occurs twice",
                             "01/02/2027 10:00 UTC": "DateStyle", "noon or so": "is not a time",
                             "2027-02-30 10:00+00": "is not a time", "infinity": "is not a time",
                             "'; SELECT 1; --": "is not a time", "$t$": "is not a time",
@@ -99,8 +105,10 @@ def test_times_are_read_as_postgresql_reads_them(site):
     time = now()
     tokyo = time.astimezone(zoneinfo.ZoneInfo("Asia/Tokyo"))
     for text in (time.isoformat(), f"{time:%FT%T.%fZ}", f"{tokyo:%F %T.%f} Asia/Tokyo", f"{tokyo:%F %T.%f} JST",
-                 f"{tokyo:%F %T.%f}+09", f"{time:%a %b %d %T.%f %Y} UTC", f"{time:%Y%m%d %H%M%S.%f} +0000"):
+                 f"{tokyo:%F %T.%f}+09", f"{time:%a %b %d %T.%f %Y} UTC", f"{time:%Y%m%d %H%M%S.%f} +0000",
+                 f"{tokyo:%a %b %d %T.%f JST %Y}", f"{tokyo:%d-%b-%Y %I:%M:%S.%f %p} +09", f" {time} "):
         assert site.json(f"restore --to '{text}' --dry-run")["target"] == f"{time:%F %T.%f}+00", text
+    assert site.json("restore --to LATEST --dry-run")["target"] == "latest"
 
 
 def test_a_full_disk(site):

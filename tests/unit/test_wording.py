@@ -28,9 +28,9 @@ NOT_OURS = {
     "libpq": [
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
         "Connection refused", "unexpected", "certificate"],
-    "OpenSSL": ["internal error"],
+    "OpenSSL": ["internal error", "cipher"],
     "PgBouncer": ["login rejected", "no such user", "client connections exceeded", "max_client_conn"],
-    "the system": ["local ", "Permission denied", "No such file"],
+    "the system": ["local ", "No space left", "Permission denied", "No such file"],
     "configuration files": [
         "on_shortage: block", " acks: ", " sync: false", "any ",
         "site: other", "restore_command ", "data_directory ", " user=", " = host=", " host=", " port=", " dbname=",
