@@ -216,6 +216,9 @@ static void add_defaults(struct job *job, json_t *options)
     suggest(options, "archive-push:archive-async", "y");
     /* These mostly wait for the store, so a small host gains from more of them than it has processors. */
     suggest(options, "archive-push:process-max", "8");
+    if (json_text_is(options, "compress-type", "zst")) { /* It takes the primary's processors. */
+        suggest(options, "archive-push:compress-level", "1");
+    }
     suggest(options, "archive-get:process-max", TEXT("%u", half > 4 ? half : 4));
     suggest(options, "restore:process-max", TEXT("%u", processors));
     suggest(options, "backup:process-max", TEXT("%u", half > 2 ? half : 2));
