@@ -6,6 +6,8 @@ backup   pgbench runs on the primary while a standby takes a full backup. In the
          backup of an unrelated server with the same data, which uses the shared cores and nothing of the primary.
 restore  `pgregent restore` against `pgbackrest restore` and PostgreSQL's replay, with the same backup, target, host and
          process-max. Each is timed until the first commit. It runs at the scale, and at a tenth of it.
+archive  How fast the primary archives a backlog of pgbench's WAL to S3, with a round trip of 60 ms. The control
+         pushes the same files one at a time, with pgBackRest's own defaults.
 """
 import argparse
 import contextlib
@@ -22,6 +24,7 @@ import psycopg2
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "tests"))
 
+from contenders.archiving import compare_archiving  # noqa: E402
 from contenders.figures import count_of, format_ratio, format_spread, print_table  # noqa: E402
 from lab.hosts import Lab  # noqa: E402
 from lab.installation import Installation, ask, choose_version  # noqa: E402
@@ -209,15 +212,17 @@ def main() -> None:
     parser.add_argument("--scale", type=count_of, default=50,
                         help="a multiple of 10; the default of 50 is 777 MB of data, whose copies are all in memory")
     parser.add_argument("--runs", type=count_of, default=3)
-    parser.add_argument("--only", choices=("backup", "restore"))
+    parser.add_argument("--only", choices=("backup", "restore", "archive"))
     options = parser.parse_args()
     if options.scale % 10:
         parser.error("--scale must be a multiple of 10")
     print(f"PostgreSQL {choose_version()}, {os.cpu_count()} cores. Median (min–max) of {options.runs} runs.")
-    if options.only != "restore":
+    if options.only in (None, "archive"):
+        compare_archiving(options.runs)
+    if options.only in (None, "backup"):
         with Lab() as lab:
             compare_backups(Bench(lab, options.scale), options.runs)
-    if options.only != "backup":
+    if options.only in (None, "restore"):
         rows = []
         for scale in (options.scale // 10, options.scale):
             with Lab() as lab:
