@@ -13,8 +13,6 @@
 
 enum { ANSWER_MS = 1000 };
 
-static char warnings[PHRASE_SIZE];
-
 const char *pgbackrest_hint(const char *error, const char *otherwise)
 {
     static const char
@@ -50,11 +48,6 @@ const char *pgbackrest_hint(const char *error, const char *otherwise)
         }
     }
     return otherwise;
-}
-
-const char *pgbackrest_warnings(void)
-{
-    return warnings;
 }
 
 /* Otherwise the job would fail with a timeout that names neither the repository nor a remedy. */
@@ -110,9 +103,7 @@ static void run(struct job *job, const struct repository *repository, const char
         failure.hint = pgbackrest_hint(said, failure.hint);
         job_refuse(job, failure);
     }
-    if (strstr(warnings, store_find_warnings(repository->definition, program->output, said)) == NULL) {
-        text_join(warnings, sizeof warnings, " ", said);
-    }
+    (void)store_find_warnings(repository->definition, program->output, said);
 }
 
 void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,

@@ -19,9 +19,6 @@ char *pgbackrest_read(struct job *job, const struct repository *repository, cons
 /* The hint that fits @error, which is from store_find_error(). */
 const char *pgbackrest_hint(const char *error, const char *otherwise);
 
-/* What the commands that have succeeded in this worker have warned of; "" if nothing. */
-const char *pgbackrest_warnings(void);
-
 /* For program.on_line with --log-level-console=detail: publishes the task's progress. @data is the phase. */
 bool pgbackrest_on_line(struct job *job, void *data, const char *line);
 

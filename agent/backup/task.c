@@ -131,6 +131,9 @@ void task_note_damage(json_t *damage)
 
 void task_finish(struct job *job, json_t *result)
 {
+    if (*store_recall_warnings() != '\0') {
+        (void)json_object_set_new(result, "warning", json_printable(store_recall_warnings()));
+    }
     (void)json_object_set_new(task.state, "result", result);
     job_require(job, publish(job, "done"), "write", STATE_PATH(job->config, task.slot));
     job_finish(job);

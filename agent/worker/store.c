@@ -61,6 +61,8 @@ static void put_secret(struct job *job, const char *path, const char *text)
 
 /* --- pgBackRest's messages */
 
+static char warnings[PHRASE_SIZE];
+
 const char *store_read_level(const char *line, const char **ret_text)
 {
     static const char *const levels[] = {"ERROR: [", "ASSERT: [", "WARN: ", "INFO", "DETAIL", NULL};
@@ -125,7 +127,15 @@ char *store_find_error(const json_t *definition, const char *output, char ret_te
 
 char *store_find_warnings(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE])
 {
-    return quote(definition, output, false, ret_text);
+    if (strstr(warnings, quote(definition, output, false, ret_text)) == NULL) {
+        text_join(warnings, sizeof warnings, " ", ret_text);
+    }
+    return ret_text;
+}
+
+const char *store_recall_warnings(void)
+{
+    return warnings;
 }
 
 /* --- From another agent */

@@ -22,6 +22,8 @@ const char *store_read_level(const char *line, const char **ret_text);
 char *store_find_error(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE]);
 /* Only the warnings, which always go to the log; "" if there are none. */
 char *store_find_warnings(const json_t *definition, const char *output, char ret_text[PHRASE_SIZE]);
+/* All that it has found in this process, each once. */
+const char *store_recall_warnings(void);
 
 /* For a restore: the operator's process-max if it is above 1, else the usable processors up to 16. */
 unsigned store_count_processes(const json_t *definition);

@@ -56,6 +56,10 @@ static int look(struct following *following, json_t *cluster)
                         .hint =
                             "That is expected until a new primary has completed a checkpoint. Otherwise check that the standbys reach its port 7435, and have the same version of pgBackRest."));
         }
+        if (*text_of(last, "warning") != '\0') {
+            say_problem(stderr, "warning",
+                        PROBLEM(.message = PHRASE("pgBackRest: %s", text_of(last, "warning"))));
+        }
         return json_is_object(problem) && !is_survey ? complain_of(EXIT_FAILED, problem_decode(problem))
                                                      : EXIT_DONE;
     }

@@ -76,10 +76,12 @@ def test_each_line_is_used_or_named(lab, is_oldest):
     assert find_value(db3, "archive-push", "process-max") == ["3"]
     assert find_value(db3, "backup", "exclude") == ["a,", "b"]
     assert find_value(db3, "backup", "repo1-retention-full") == ["7"]
-    assert find_value(db3, "archive-push", "archive-async") == ["y"]
+    assert find_value(db3, "archive-push", "archive-async") == ["true"]
     assert find_value(db3, "archive-get", "archive-async") == []
     assert find_value(db3, "archive-push", "archive-timeout") == []
     site.cli("backup prove")
+    set_up(site, "repo1-retention-archive-type=diff")
+    assert "warning: pgBackRest: WAL segments will not be expired" in site.cli("backup now")
 
     db3.run(f"sed -i -e '1s/ for .* processors//' -e /archive-async/d {CONFIG}")
     wait_for(lambda: "archive-async=y" in db3.path(CONFIG).read_text(), "an older agent's file is replaced", every=0.3)
@@ -93,7 +95,8 @@ def test_a_quoted_passphrase_opens_the_repository_that_has_it(lab):
             f"--pg1-path={db1.data} stanza-create")
     assert "the quotes or the comment are part of repo1-cipher-pass" in set_up(site, text)
     moment = site.pass_moment()
-    assert site.json(f"restore --to {moment} --repo {site.repository.url} --repo-config repository.conf --dry-run")["backup"]
+    arguments = f"--repo {site.repository.url} --repo-config repository.conf"
+    assert site.json(f"restore --to {moment} {arguments} --dry-run")["backup"]
 
 
 @pytest.mark.needs("s3")
@@ -113,8 +116,8 @@ def test_the_background_archiver_vouches_for_no_missing_file_and_ends_with_its_s
 
     with site.repository.down():
         name = finish_segment(primary)
-        wait_for(lambda: "Connection refused" in primary.run("cat /var/log/postgresql/*.log"), "the cause is logged", 90,
-                 every=0.5)
+        wait_for(lambda: "Connection refused" in primary.run("cat /var/log/postgresql/*.log"), "the cause is logged",
+                 90, every=0.5)
     wait_for(lambda: find_segment(site, name), "archiving goes on", 90, every=0.5)
 
     lab.isolate(site.repository.host)

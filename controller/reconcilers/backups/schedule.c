@@ -81,6 +81,8 @@ static void conclude(struct backups *backups, const struct core *core, const jso
         json_object_get(json_object_get(json_object_get(memo, "last"), kind), "problem") == NULL;
     json_t *next = backups_revise(memo, core);
     note_last(next, task, kind, problem, core);
+    (void)json_object_set(json_object_get(json_object_get(next, "last"), kind), "warning",
+                          json_object_get(result, "warning"));
     satisfy(next, task, kind);
     if (json_flag_at(task, "full") && problem == NULL) {
         satisfy(next, task, "full");

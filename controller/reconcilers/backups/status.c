@@ -58,9 +58,10 @@ static json_t *show_last(const json_t *memo)
             all, *kind,
             last == NULL
                 ? json_null()
-                : json_pack("{s:o, s:o, s:o, s:o, s:o}", "id", show_member(last, "id"), "time",
+                : json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "id", show_member(last, "id"), "time",
                             show_time(json_time_at(last, "time_ms")), "node", show_member(last, "node"),
-                            "problem", show_member(last, "problem"), "remark", show_member(last, "remark")));
+                            "problem", show_member(last, "problem"), "remark", show_member(last, "remark"),
+                            "warning", show_member(last, "warning")));
     }
     return all;
 }
