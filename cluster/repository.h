@@ -13,10 +13,13 @@
  * agent_port of a node that has it.
  *
  *   test     Changes no server. Refuses a repository that this host cannot use. "token" is "leave", "expect" or "take":
- *            a file by which the hosts prove that they share a path.
+ *            a file by which the hosts prove that they share a path. It is "none" if the first has found that path full.
  *   create   On the primary: creates the stanza.
  *   use      Makes it the repository of archive_command.
- *   mark     On the primary: commits, and waits until that is archived. The result has "lsn" and "time_ms".
+ *   mark     On the primary: commits, and waits until that is archived. The result has "lsn" and "time_ms". If the caller
+ *            "returns", a backlog ends the wait early, and the result also has the "segment" to wait for.
+ *   await    On the primary: continues that wait.
+ *   recheck  Removes "bad_page" from the status, if that page has changed.
  *   plan     Finds the backup and the timeline for the target "to", or refuses it.
  *   room     Refuses unless a clone of "size_bytes" fits beside the node's data.
  *   start    Begins the task "id" of a "kind", and answers at once. It does nothing if that task runs or has ended.
@@ -27,6 +30,7 @@
  *
  * The result of `status` has this member. Each slot holds one task, whose "state" is "running", "done", "failed" or
  * "interrupted". "is_outdated" means that `use` is needed again, as after a major upgrade has changed the data directory.
+ * "bad_page" has the "file" and the "page" whose checksum a backup on this node has found to be wrong.
  *
  *     "backup": {"repository": "ID", "kept": ["/var/lib/…/before-restore-…"],
  *                "tasks": {"work": {"id": 7, "kind": "backup", "state": "running", "phase": "copying", "percent": 40}}} */
@@ -41,13 +45,17 @@
 #define AGENT_RESTORE    "restore"
 #define AGENT_REPOSITORY "repository"
 
-#define SLOT_WORK   "work"   /* The kinds "survey", "backup" and "proof" */
+#define SLOT_WORK   "work" /* A backup, or a survey that "expires". Without "has_slots", also the next two. */
+#define SLOT_PROOF  "proof"  /* A test restore */
+#define SLOT_SURVEY "survey" /* Reads the repository */
 #define SLOT_SERVER "server" /* On the primary, during a backup on a standby */
 #define SLOT_COPY   "copy"   /* Of `pgregent restore` */
+#define ALL_SLOTS   SLOT_WORK, SLOT_PROOF, SLOT_SURVEY, SLOT_SERVER, SLOT_COPY
 
 /* In the agent's state_dir. The directory has each definition as ID.json, and the id that is in use. */
 #define BACKUP_DIRECTORY  "backup"
 #define BACKUP_ID_IN_USE  BACKUP_DIRECTORY "/repository"
+#define BACKUP_BAD_PAGE   BACKUP_DIRECTORY "/bad-page"
 #define PGBACKREST_CONFIG "pgbackrest.conf"
 
 enum { REPOSITORY_ID_SIZE = 33, BACKUP_PORT = 7435 };

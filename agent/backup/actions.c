@@ -1,5 +1,6 @@
 #include "agent/backup/actions.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,16 +13,18 @@
 #include "agent/worker/local.h"
 #include "agent/worker/places.h"
 #include "agent/worker/server.h"
+#include "base/clock.h"
 #include "base/json_stream.h"
 
 #define TOKEN_PATH(repository) TEXT("%s/.pgregent-test", (repository)->location)
 
-enum { LOOK_EVERY_MS = 50 };
+enum { LOOK_EVERY_MS = 50, BACKLOG_MS = 10000 };
 
 /* --- Setting a repository up */
 
-/* A path that only looks shared would split the archive between the hosts. */
-static void prove_shared(struct job *job, const struct repository *repository)
+/* A path that only looks shared would split the archive between the hosts. Returns false if it is too full for the
+ * token: it takes a set-up to lower the retention, and the leader still compares what the hosts find there. */
+static bool prove_shared(struct job *job, const struct repository *repository)
 {
     char text[REPOSITORY_ID_SIZE];
     const char *path = TOKEN_PATH(repository);
@@ -32,8 +35,12 @@ static void prove_shared(struct job *job, const struct repository *repository)
                                 .hint = "Create it on a file system that every database host mounts."));
     }
     if (json_text_is(job->arguments, "token", "leave")) {
-        job_require(job, file_replace(path, repository->id, true), "write", path);
-    } else if (strcmp(file_head(path, text, sizeof text), repository->id) != 0) {
+        const bool is_left = file_replace(path, repository->id, true);
+        job_require(job, is_left || errno == ENOSPC || errno == EDQUOT, "write", path);
+        return is_left;
+    }
+    if (!json_text_is(job->arguments, "token", "none") &&
+        strcmp(file_head(path, text, sizeof text), repository->id) != 0) {
         job_refuse(
             job,
             PROBLEM(.code = "repository_not_shared",
@@ -41,9 +48,11 @@ static void prove_shared(struct job *job, const struct repository *repository)
                         PHRASE("%s is not the same directory as on the other hosts", repository->location),
                     .hint = "Mount one file system there on every database host, with the same user id for "
                             "postgres, or use S3."));
-    } else if (json_text_is(job->arguments, "token", "take")) {
+    }
+    if (json_text_is(job->arguments, "token", "take")) {
         (void)unlink(path);
     }
+    return true;
 }
 
 static bool has_other(struct job *job, const char *name)
@@ -72,9 +81,7 @@ static void test(struct job *job)
     struct survey survey;
     struct program program;
     store_open_repository(job, &survey.repository);
-    if (*survey.repository.location == '/') {
-        prove_shared(job, &survey.repository);
-    }
+    const bool is_full = *survey.repository.location == '/' && !prove_shared(job, &survey.repository);
     survey_open(job, &survey);
     /* The leader refuses another cluster's repository, so no host would take the token. */
     if (*survey.repository.location == '/' && survey.catalog.version >= job->version &&
@@ -94,13 +101,13 @@ static void test(struct job *job)
         server_show(job, "archive_timeout", &program) != NULL && strcmp(program.output, "0") != 0;
     const bool is_off =
         server_show(job, "archive_mode", &program) != NULL && strcmp(program.output, "off") == 0;
-    job->result = json_pack("{s:o, s:b, s:o, s:b, s:I, s:b, s:b}", "shown", shown, "needs_restart", is_off,
-                            "system_identifier", json_sprintf("%" PRIu64, survey.catalog.system_identifier),
-                            "is_older", survey.catalog.version < job->version, "backups",
-                            (json_int_t)survey.catalog.n_backups, "archives_elsewhere",
-                            has_other(job, "archive_command") ||
-                                (job->version >= 15 && has_other(job, "archive_library")),
-                            "has_timeout", has_timeout);
+    job->result = json_pack(
+        "{s:o, s:b, s:o, s:b, s:I, s:b, s:b, s:b}", "shown", shown, "needs_restart", is_off,
+        "system_identifier", json_sprintf("%" PRIu64, survey.catalog.system_identifier), "is_older",
+        survey.catalog.version < job->version, "backups", (json_int_t)survey.catalog.n_backups,
+        "archives_elsewhere",
+        has_other(job, "archive_command") || (job->version >= 15 && has_other(job, "archive_library")),
+        "has_timeout", has_timeout, "is_full", is_full);
 }
 
 static void create(struct job *job)
@@ -132,25 +139,52 @@ static void use(struct job *job)
 
 /* --- Before a restore */
 
+static uint64_t count_archived(struct job *job)
+{
+    PGresult *result = local_ask(job, "SELECT archived_count FROM pg_stat_archiver");
+    const uint64_t count = strtoull(PQgetvalue(result, 0, 0), NULL, 10);
+    PQclear(result);
+    return count;
+}
+
+/* A backlog can outlast any request. While the archiver advances, a caller that "returns" is told to ask again. */
+static json_t *await_segment(struct job *job, const char *name, uint64_t n_archived, json_t *result)
+{
+    const uint64_t since_ms = clock_now_ms();
+    while (path_exists(TEXT("%s/pg_wal/archive_status/%s.ready", job->data, name))) {
+        if (json_is_true(json_object_get(job->arguments, "returns")) &&
+            clock_now_ms() - since_ms > BACKLOG_MS && count_archived(job) != n_archived) {
+            (void)json_object_set_new(result, "segment", json_string(name));
+            break;
+        }
+        job_wait(job, LOOK_EVERY_MS, "the primary did not archive its WAL");
+    }
+    return result;
+}
+
+static void await(struct job *job)
+{
+    job->result =
+        await_segment(job, json_text_at(job->arguments, "segment"), count_archived(job), json_object());
+}
+
 /* Recovery stops before the first commit after its target, so it needs one. */
 static void mark(struct job *job)
 {
+    const uint64_t n_archived = count_archived(job);
     PGresult *commit = local_ask(
         job, "SET synchronous_commit = local; SET transaction_read_only = off;"
              " SELECT pg_current_wal_insert_lsn(), (extract(epoch FROM clock_timestamp()) * 1000)::int8,"
              " txid_current()");
     PGresult *segment =
         local_ask(job, "SELECT pg_walfile_name(pg_switch_wal()), current_setting('archive_mode') <> 'off'");
-    const char *ready = TEXT("%s/pg_wal/archive_status/%s.ready", job->data, PQgetvalue(segment, 0, 0));
     if (*PQgetvalue(segment, 0, 1) != 't') {
         job_refuse(job, PROBLEM(.code = "backup_failed", .message = "archive_mode is off",
                                 .hint = "Run \"pgregent backup setup\" again."));
     }
-    while (path_exists(ready)) {
-        job_wait(job, LOOK_EVERY_MS, "the primary did not archive its WAL");
-    }
-    job->result = json_pack("{s:s, s:I}", "lsn", PQgetvalue(commit, 0, 0), "time_ms",
-                            (json_int_t)strtoll(PQgetvalue(commit, 0, 1), NULL, 10));
+    json_t *result = json_pack("{s:s, s:I}", "lsn", PQgetvalue(commit, 0, 0), "time_ms",
+                               (json_int_t)strtoll(PQgetvalue(commit, 0, 1), NULL, 10));
+    job->result = await_segment(job, PQgetvalue(segment, 0, 0), n_archived, result);
     PQclear(commit);
     PQclear(segment);
 }
@@ -197,19 +231,17 @@ static void release(struct job *job)
 
 /* --- Tasks */
 
-static void take_survey(struct job *job)
-{
-    task_finish(job, json_pack("{s:o}", "catalog", survey_summarize(job)));
-}
-
 static const struct kind {
     const char *name, *slot;
     void (*run)(struct job *job);
     void (*clean)(struct job *job); /* The same for all kinds of a slot. */
 } kinds[] = {
-    {"survey", SLOT_WORK, take_survey, take_remove_proof},
-    {"backup", SLOT_WORK, take_backup, take_remove_proof},
-    {"proof", SLOT_WORK, take_proof, take_remove_proof},
+    /* The first of a name is for a request without a slot, as from a leader of 0.4.0. */
+    {"survey", SLOT_WORK, take_survey, proof_remove},
+    {"backup", SLOT_WORK, take_backup, proof_remove},
+    {"proof", SLOT_WORK, proof_take, proof_remove},
+    {"survey", SLOT_SURVEY, take_survey, NULL},
+    {"proof", SLOT_PROOF, proof_take, proof_remove},
     {"server", SLOT_SERVER, take_serve, NULL},
     {"copy", SLOT_COPY, install_make_copy, install_remove_copy},
 };
@@ -217,8 +249,9 @@ static const struct kind {
 static const struct kind *find_kind(struct job *job)
 {
     for (const struct kind *kind = kinds; kind < kinds + sizeof kinds / sizeof kinds[0]; kind++) {
-        if (json_text_is(job->arguments, "kind", kind->name) ||
-            json_text_is(job->arguments, "slot", kind->slot)) {
+        if (json_object_get(job->arguments, "slot") != NULL
+                ? json_text_is(job->arguments, "slot", kind->slot)
+                : json_text_is(job->arguments, "kind", kind->name)) {
             return kind;
         }
     }
@@ -243,8 +276,10 @@ void verb_backup(struct job *job)
     static const struct {
         const char *name;
         void (*run)(struct job *job);
-    } actions[] = {{"test", test}, {"create", create}, {"use", use},     {"mark", mark},      {"plan", plan},
-                   {"room", room}, {"start", start},   {"clear", clear}, {"release", release}};
+    } actions[] = {{"test", test},   {"create", create},       {"use", use},
+                   {"mark", mark},   {"plan", plan},           {"room", room},
+                   {"start", start}, {"clear", clear},         {"release", release},
+                   {"await", await}, {"recheck", take_recheck}};
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (json_text_is(job->arguments, "action", actions[i].name)) {
             actions[i].run(job);

@@ -13,11 +13,22 @@ void install_make_copy(struct job *job);
 void install_remove_copy(struct job *job);
 void verb_restore(struct job *job);
 
-/* --- take.c: the tasks "backup", "server" and "proof" */
+/* --- take.c: the tasks "backup", "server" and "survey" */
 
 void take_backup(struct job *job);
 void take_serve(struct job *job);
-void take_proof(struct job *job);
-void take_remove_proof(struct job *job);
+void take_survey(struct job *job);
+/* Forgets the bad page that a backup has found on this node, once it has changed or is gone. */
+void take_recheck(struct job *job);
+
+/* --- expire.c. Returns the problem, or JSON null. Before a backup, it runs only if a full backup is due to go. */
+
+struct survey;
+json_t *expire_backups(struct job *job, const struct survey *survey, bool is_before_backup);
+
+/* --- proof.c: the task "proof". Its copy belongs to the holder of SLOT_PROOF. */
+
+void proof_take(struct job *job);
+void proof_remove(struct job *job);
 
 #endif

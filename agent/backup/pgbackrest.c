@@ -72,7 +72,7 @@ static void move_messages(char *text, struct program *program)
 }
 
 /* With @ret_text, the program has an output_fd. */
-static void run(struct job *job, const struct repository *repository, const char *const *arguments,
+static bool run(struct job *job, const struct repository *repository, const char *const *arguments,
                 struct program *program, struct problem failure, char **ret_text)
 {
     struct names all = {0};
@@ -97,19 +97,20 @@ static void run(struct job *job, const struct repository *repository, const char
         failure.hint = NETWORK_HINT;
         job_refuse(job, failure);
     }
-    if (status != 0 && status != PROGRAM_STOPPED) {
+    if (status != 0 && status != PROGRAM_STOPPED && failure.code != NULL) {
         failure.detail =
             PHRASE("pgBackRest: %s", store_find_error(repository->definition, program->output, said));
         failure.hint = pgbackrest_hint(said, failure.hint);
         job_refuse(job, failure);
     }
     (void)store_find_warnings(repository->definition, program->output, said);
+    return status == 0;
 }
 
-void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
+bool pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
                     struct program *program, struct problem failure)
 {
-    run(job, repository, arguments, program != NULL ? program : &(struct program){0}, failure, NULL);
+    return run(job, repository, arguments, program != NULL ? program : &(struct program){0}, failure, NULL);
 }
 
 char *pgbackrest_read(struct job *job, const struct repository *repository, const char *const *arguments)

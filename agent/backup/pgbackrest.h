@@ -9,8 +9,9 @@
     "Check the network, and the repository's address and keys. To correct those, pass --repo and --repo-config to " \
     "\"pgregent backup setup\"."
 
-/* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline. */
-void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
+/* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline.
+ * Without a code, a failure returns false. */
+bool pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
                     struct program *program, struct problem failure);
 
 /* The output of a command that only reads. The caller frees it. */

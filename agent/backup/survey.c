@@ -159,19 +159,21 @@ json_t *survey_summarize(struct job *job)
     json_t *backups = json_array();
     for (size_t i = 0; i < catalog->n_backups; i++) {
         const struct backup *it = &catalog->backups[i];
-        const bool is_usable = catalog_is_usable(catalog, it);
-        if (!is_usable && catalog_is_in_history(catalog, it)) {
+        const bool is_usable = catalog_is_usable(catalog, it) && !it->has_bad_pages;
+        if (!catalog_is_usable(catalog, it) && catalog_is_in_history(catalog, it)) {
             (void)catalog_name_segment(catalog, catalog_find_missing(catalog, it->first.lsn), gap);
         }
         from_ms = from_ms == 0 && is_usable ? it->finished_ms : from_ms;
         newest_ms = is_usable ? it->finished_ms : newest_ms;
         if (i + BACKUPS_LISTED >= catalog->n_backups) {
             (void)json_array_append_new(
-                backups, json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:b}", "label", it->label, "type",
-                                   it->type, "started_ms", (json_int_t)it->started_ms, "finished_ms",
+                backups, json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:b, s:b, s:s}", "label", it->label,
+                                   "type", it->type, "started_ms", (json_int_t)it->started_ms, "finished_ms",
                                    (json_int_t)it->finished_ms, "size_bytes", (json_int_t)it->size_bytes,
                                    "stored_bytes", (json_int_t)it->stored_bytes, "timeline",
-                                   (json_int_t)it->end.timeline, "usable", is_usable));
+                                   (json_int_t)it->end.timeline, "usable", is_usable, "has_bad_pages",
+                                   it->has_bad_pages, "first_segment",
+                                   catalog_name_segment(catalog, it->first.lsn, (char[WAL_FILE_SIZE]){0})));
         }
     }
     const int64_t until_ms = survey_find_time(job, &survey, end);

@@ -1,21 +1,134 @@
-/* Takes a backup, and proves that it can be restored.
+/* Takes a backup, or a survey.
  *
  * To copy the files from a standby, pgBackRest also needs a process on the primary's host, which starts and ends the backup.
  * That is `pgbackrest server`, for as long as the backup runs. Both sides show the certificates of their PostgreSQL, whose
  * keys no controller has. */
 #include <inttypes.h>
 #include <libgen.h>
+#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "agent/backup/actions.h"
 #include "agent/backup/pgbackrest.h"
-#include "agent/backup/scratch.h"
+#include "agent/backup/survey.h"
 #include "agent/backup/task.h"
 #include "agent/postmaster.h"
 #include "agent/worker/local.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 
 #define TLS_FILE(job, name) TEXT("%s/" name, dirname(TEXT("%s", (job)->config->tls_cert)))
+
+#define BAD_PAGE_PATH(job) TEXT("%s/" BACKUP_BAD_PAGE, (job)->config->state_dir)
+
+enum { PAGE_BYTES = 8192, PAGES_PER_FILE = 131072 };
+
+/* --- Surveys */
+
+/* `info` reads only its own list. To spare requests, a differential backup other than the newest needs just its
+ * directory. */
+static json_t *find_missing(struct job *job, const json_t *backups)
+{
+    struct repository repository;
+    json_t *missing = json_array();
+    store_open_repository(job, &repository);
+    char *directories =
+        pgbackrest_read(job, &repository, ARGUMENTS("repo-ls", TEXT("backup/%s", repository.stanza)));
+    JSON_EACH (backup, backups) {
+        const char *label = json_text_at(backup, "label");
+        const bool is_listed = strstr(directories, TEXT("%s\n", label)) != NULL;
+        char *files =
+            is_listed && (ends_with(label, "F") || backup_index + 1 == json_array_size(backups))
+                ? pgbackrest_read(job, &repository,
+                                  ARGUMENTS("repo-ls", TEXT("backup/%s/%s", repository.stanza, label)))
+                : NULL;
+        if (!is_listed || (files != NULL && strstr(files, "backup.manifest") == NULL)) {
+            (void)json_array_append_new(missing, json_string(label));
+        }
+        free(files);
+    }
+    free(directories);
+    return missing;
+}
+
+/* Takes over @expiry, which is NULL unless the task has applied the retention. */
+static _Noreturn void finish_with_catalog(struct job *job, json_t *expiry)
+{
+    json_t *catalog = survey_summarize(job);
+    task_finish(job, json_pack("{s:o, s:o, s:o*}", "catalog", catalog, "missing",
+                               find_missing(job, json_object_get(catalog, "backups")), "expiry", expiry));
+}
+
+void take_survey(struct job *job)
+{
+    struct survey survey;
+    if (!json_is_true(json_object_get(job->arguments, "expires"))) {
+        finish_with_catalog(job, NULL);
+    }
+    survey_open(job, &survey);
+    finish_with_catalog(job, expire_backups(job, &survey, false));
+}
+
+/* --- Bad pages */
+
+static json_t *hash_page(const json_t *place)
+{
+    unsigned char bytes[PAGE_BYTES];
+    uint64_t hash = 0;
+    const long length =
+        file_read_at(json_text_at(place, "file"), json_count_at(place, "page") % PAGES_PER_FILE * PAGE_BYTES,
+                     bytes, sizeof bytes);
+    for (long i = 0; i < length; i++) {
+        hash = (hash ^ bytes[i]) * UINT64_C(0x100000001b3);
+    }
+    return length > 0 ? json_sprintf("%" PRIx64, hash) : json_null();
+}
+
+void take_recheck(struct job *job)
+{
+    json_t *place = json_load_file(BAD_PAGE_PATH(job), 0, NULL), *hash = hash_page(place);
+    if (json_is_null(hash) || !json_equal(hash, json_object_get(place, "hash"))) {
+        (void)unlink(BAD_PAGE_PATH(job));
+    }
+    json_decref(hash);
+    json_decref(place);
+}
+
+/* "WARN: invalid page checksums found in file /…/16390 at pages 3-5", or "WARN: page misalignment in file /…: file size" */
+static bool on_line(struct job *job, void *data, const char *line)
+{
+    static char phase[] = "copying";
+    json_t **place = data;
+    const char *file = text_after(line, " in file "), *page = strstr(file, " at page"),
+               *end = page != NULL ? page : strstr(file, ": file size");
+    if (*place == NULL && strstr(line, "WARN: ") != NULL && end != NULL) {
+        *place =
+            json_pack("{s:o?, s:I}", "file", json_stringn(file, (size_t)(end - file)), "page",
+                      (json_int_t)(page != NULL ? strtoul(page + strcspn(page, "0123456789"), NULL, 10) : 0));
+        (void)json_object_set_new(*place, "hash", hash_page(*place));
+    }
+    return pgbackrest_on_line(job, phase, line);
+}
+
+/* Without a warning in @place, pgBackRest has taken the file over from an earlier backup. */
+static _Noreturn void refuse_bad_pages(struct job *job, const char *label, json_t *place)
+{
+    if (place != NULL) {
+        job_require(job, file_replace(BAD_PAGE_PATH(job), json_dumps(place, JSON_COMPACT), true), "write",
+                    BAD_PAGE_PATH(job));
+    }
+    place = json_load_file(BAD_PAGE_PATH(job), 0, NULL);
+    job_refuse(job, PROBLEM(.code = place != NULL ? "backup_bad_page" : "backup_failed",
+                            .message = PHRASE("the backup %s has a page with a wrong checksum", label),
+                            .detail = place != NULL
+                                          ? PHRASE("It is page %" PRIu64 " of %s.",
+                                                   json_count_at(place, "page"), json_text_at(place, "file"))
+                                          : "It has taken that over from an earlier backup.",
+                            .hint = "Run \"pgregent backup now --full\"."));
+}
+
+/* --- Backups */
 
 void take_serve(struct job *job)
 {
@@ -55,24 +168,26 @@ static void add_primary(struct job *job, const json_t *primary, struct names *ar
 
 void take_backup(struct job *job)
 {
-    static char phase[] = "copying";
     const json_t *primary = json_object_get(job->arguments, "primary");
-    struct repository repository;
+    const bool is_full = json_is_true(json_object_get(job->arguments, "full"));
+    json_t *bad_page = NULL;
+    struct survey survey;
     struct names arguments = {0};
-    struct program program = {.has_no_deadline = true, .data = phase, .on_line = pgbackrest_on_line};
-    store_open_repository(job, &repository);
+    struct program program = {.has_no_deadline = true, .data = &bad_page, .on_line = on_line};
     task_yield();
+    survey_open(job, &survey);
+    json_decref(expire_backups(job, &survey, true));
+    catalog_release(&survey.catalog);
     task_progress(job, "starting", -1);
-    options_add(&arguments, ARGUMENTS("backup",
-                                      json_is_true(json_object_get(job->arguments, "full")) ? "--type=full"
-                                                                                            : "--type=diff",
-                                      "--log-level-console=detail"));
+    /* A full backup resumes an unfinished one. With --delta it compares contents, so that may be another node's. */
+    options_add(&arguments, ARGUMENTS("backup", "--no-expire-auto", "--log-level-console=detail",
+                                      is_full ? "--type=full" : "--type=diff", is_full ? "--delta" : NULL));
+    if (json_is_true(json_object_get(job->arguments, "may_overlap"))) {
+        names_add(&arguments, "--no-resume");
+    }
     /* A spread checkpoint spares the primary's disk, and takes minutes. */
     if (json_is_true(json_object_get(job->arguments, "hurries"))) {
         names_add(&arguments, "--start-fast");
-    }
-    if (json_is_true(json_object_get(job->arguments, "keeps_all"))) {
-        names_add(&arguments, "--no-expire-auto");
     }
     if (primary != NULL) {
         /* pgBackRest refuses a standby whose last restartpoint is from before a promotion. */
@@ -80,59 +195,16 @@ void take_backup(struct job *job)
         add_primary(job, primary, &arguments);
     }
     pgbackrest_run(
-        job, &repository, (const char *const *)arguments.list, &program,
+        job, &survey.repository, (const char *const *)arguments.list, &program,
         PROBLEM(.code = "backup_failed", .message = "the backup failed",
                 .hint = "Remove the cause, and run \"pgregent backup now\". If WAL is not archived, run "
                         "\"pgregent backup setup\" again."));
     names_release(&arguments);
-    task_finish(job, json_pack("{s:o}", "catalog", survey_summarize(job)));
-}
-
-/* --- The proof */
-
-void take_remove_proof(struct job *job)
-{
-    struct scratch scratch;
-    scratch_locate(job, SCRATCH_PROOF, &scratch);
-    scratch_remove(job, &scratch);
-}
-
-/* A dump reads every row of every database, and PostgreSQL verifies each page on the way. */
-static void read_everything(struct job *job, const struct plan *plan, const json_t *server)
-{
-    struct program program = {.arguments = ARGUMENTS(TEXT("%s/pg_dumpall", job->bin), "--host",
-                                                     json_text_at(server, "socket_dir"), "--port",
-                                                     TEXT("%" PRIu64, json_count_at(server, "port")),
-                                                     "--no-password", "--no-sync", "--file", "/dev/null"),
-                              .is_apart = true,
-                              .has_no_deadline = true};
-    task_progress(job, "checking", -1);
-    if (program_run(job, &program) != 0) {
-        const char *error = strstr(program.output, "ERROR:") != NULL ? strstr(program.output, "ERROR:")
-                                                                     : last_lines(program.output, 2);
-        job_refuse(
-            job,
-            PROBLEM(.code = "backup_damaged",
-                    .message = PHRASE("the backup %s was restored, but not all its data can be read",
-                                      plan->backup->label),
-                    .detail = PHRASE("pg_dumpall: %.*s", (int)strcspn(error, "\n"), error),
-                    .hint =
-                        "Look for the same error on the cluster's servers: a backup copies their damage."));
+    survey_open(job, &survey);
+    const size_t n = survey.catalog.n_backups;
+    if (n > 0 && survey.catalog.backups[n - 1].has_bad_pages) {
+        refuse_bad_pages(job, survey.catalog.backups[n - 1].label, bad_page);
     }
-}
-
-void take_proof(struct job *job)
-{
-    struct plan plan;
-    struct scratch scratch;
-    task_yield();
-    plan_restore(job, &plan);
-    scratch_locate(job, SCRATCH_PROOF, &scratch);
-    scratch_fill(job, &scratch, &plan);
-    json_decref(replay_to_target(job, &scratch, &plan));
-    json_t *server = scratch_start(job, &scratch);
-    read_everything(job, &plan, server);
-    json_decref(server);
-    scratch_remove(job, &scratch);
-    task_finish(job, json_pack("{s:s, s:o}", "backup", plan.backup->label, "catalog", survey_summarize(job)));
+    task_offer(job, json_pack("{s:b}", "is_taken", true)); /* Whatever fails from here on. */
+    finish_with_catalog(job, expire_backups(job, &survey, false));
 }

@@ -18,7 +18,7 @@
 #include "base/json_stream.h"
 #include "cluster/repository.h"
 
-enum { PUBLISH_EVERY_MS = 500, LOOK_EVERY_MS = 20, LONGEST_MS = 21 * 86400000 };
+enum { PUBLISH_EVERY_MS = 500, LOOK_EVERY_MS = 20 };
 
 #define STATE_PATH(config, slot) TEXT("%s/" BACKUP_DIRECTORY "/%s.task", (config)->state_dir, (slot))
 #define LOCK_NAME(slot)          TEXT(BACKUP_DIRECTORY "/%s.lock", (slot))
@@ -106,7 +106,7 @@ void task_begin(struct job *job, const char *slot, void (*clean)(struct job *job
     job_require(job, publish(job, "running"), "write", STATE_PATH(job->config, slot));
     job_answer(job);
     job->on_failure = record_failure;
-    job->deadline_ms = clock_now_ms() + LONGEST_MS;
+    job->deadline_ms = INT64_MAX;
 }
 
 void task_progress(struct job *job, const char *phase, int percent)
@@ -148,6 +148,19 @@ void task_clear(struct job *job, const char *slot, void (*clean)(struct job *job
     job_require(job, tree_remove(STATE_PATH(job->config, slot)), "remove", STATE_PATH(job->config, slot));
 }
 
+bool task_hold_slot(struct job *job, const char *slot)
+{
+    return lock_take(job->config->state_dir, LOCK_NAME(slot)) >= 0;
+}
+
+void task_seize_slot(struct job *job, const char *slot)
+{
+    if (strcmp(slot, task.slot) != 0) {
+        take_slot(job, slot, UINT64_MAX, true);
+        (void)unlink(STATE_PATH(job->config, slot));
+    }
+}
+
 void task_yield(void)
 {
     enum { IOPRIO_WHO_PROCESS = 1, LOWEST_BEST_EFFORT = 2 << 13 | 7 };
@@ -160,9 +173,10 @@ json_t *task_describe_all(const struct agent_config *config)
     char id[REPOSITORY_ID_SIZE];
     json_t *tasks = json_object();
     if (!path_exists(TEXT("%s/" BACKUP_DIRECTORY, config->state_dir))) {
-        return json_pack("{s:o, s:o}", "tasks", tasks, "kept", aside_list_kept(config));
+        return json_pack("{s:b, s:o, s:o}", "has_slots", true, "tasks", tasks, "kept",
+                         aside_list_kept(config));
     }
-    for (const char *const *slot = ARGUMENTS(SLOT_WORK, SLOT_SERVER, SLOT_COPY); *slot != NULL; slot++) {
+    for (const char *const *slot = ARGUMENTS(ALL_SLOTS); *slot != NULL; slot++) {
         json_t *state = read_state(config, *slot);
         const json_t *result = json_object_get(state, "result");
         /* After a boot, for example. This looks at no disk that may hang. */
@@ -175,7 +189,9 @@ json_t *task_describe_all(const struct agent_config *config)
         }
     }
     return json_pack(
-        "{s:b, s:o*, s:o, s:o}", "is_outdated", store_is_outdated(config), "repository",
+        "{s:b, s:o*, s:b, s:o*, s:o, s:o}", "has_slots", true, "bad_page",
+        json_load_file(TEXT("%s/" BACKUP_BAD_PAGE, config->state_dir), 0, NULL), "is_outdated",
+        store_is_outdated(config), "repository",
         json_printable(file_head(TEXT("%s/" BACKUP_ID_IN_USE, config->state_dir), id, sizeof id)), "tasks",
         tasks, "kept", aside_list_kept(config));
 }

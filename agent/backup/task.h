@@ -23,6 +23,10 @@ _Noreturn void task_finish(struct job *job, json_t *result);
 /* Ends the task "id" of the job's arguments, and forgets it after @clean. */
 void task_clear(struct job *job, const char *slot, void (*clean)(struct job *job));
 
+/* For what belongs to another slot than the task's. The first returns false if a task runs there, the second ends it. */
+bool task_hold_slot(struct job *job, const char *slot);
+void task_seize_slot(struct job *job, const char *slot);
+
 /* Lets the node's server have the processors and the disk first. */
 void task_yield(void);
 
