@@ -51,11 +51,11 @@ export function backups({ backups: it }) {
     return panel("backups", "Backups", it === undefined ? note("Not reported.")
       : h("p.note", withCommands('pgregent takes none. See "pgregent backup setup --help".')));
   }
-  const { running } = it;
+  const tasks = it.tasks || [it.running];
   return panel("backups", "Backups", span(it),
-    running && running.task !== "survey" &&
+    tasks.map((running) => running && running.task !== "survey" &&
       [h("p", `A ${running.task === "proof" ? "test restore" : "backup"} is running on ${running.node}.`),
-        progress(running)],
+        progress(running)]),
     note(`${it.location}, keeps ${it.retention}`));
 }
 

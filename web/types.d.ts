@@ -136,6 +136,7 @@ interface Backups {
   newest_backup: string | null;
   proven: { time: string } | null;
   running: (Progress & { task: string }) | null;
+  tasks?: (Progress & { task: string })[];
   last: Record<"survey" | "backup" | "proof", { problem: Reason | null } | null>;
 }
 

@@ -36,7 +36,8 @@ static int look(struct following *following, json_t *cluster)
     struct watch *watch = (struct watch *)following;
     json_t *backups = json_object_get(cluster, "backups");
     const json_t *last = json_object_get(json_object_get(backups, "last"), watch->task),
-                 *running = json_object_get(backups, "running");
+                 *own = find_by(json_object_get(backups, "tasks"), "task", watch->task),
+                 *running = own != NULL ? own : json_object_get(backups, "running");
     const bool is_survey = strcmp(watch->task, "survey") == 0;
     if (*text_of(cluster, "leader") == '\0') {
         return UNHEARD;
@@ -60,6 +61,12 @@ static int look(struct following *following, json_t *cluster)
             say_problem(stderr, "warning",
                         PROBLEM(.message = PHRASE("pgBackRest: %s", text_of(last, "warning"))));
         }
+        JSON_EACH (it, strcmp(watch->task, "backup") == 0 ? json_object_get(cluster, "problems") : NULL) {
+            if (strcmp(text_of(it, "reason_code"), "backup_bad_page") == 0 ||
+                strcmp(text_of(it, "reason_code"), "backup_not_expired") == 0) {
+                say_problem(stderr, "warning", problem_decode(it));
+            }
+        }
         return json_is_object(problem) && !is_survey ? complain_of(EXIT_FAILED, problem_decode(problem))
                                                      : EXIT_DONE;
     }
@@ -69,7 +76,8 @@ static int look(struct following *following, json_t *cluster)
     if (line != NULL) {
         following_progress(following, line);
     } else if (!is_survey) {
-        following_wait(following, !json_is_object(running) ? text_of(backups, "waits_for")
+        following_wait(following, !json_is_object(running) || *text_of(backups, "waits_for") != '\0'
+                                      ? text_of(backups, "waits_for")
                                   : strcmp(text_of(running, "task"), watch->task) == 0
                                       ? ""
                                       : PHRASE("an earlier task is running on %s", text_of(running, "node")));
@@ -152,7 +160,11 @@ static void show_list(const json_t *backups, const json_t *list)
         table_add_members(table, backup, "timeline");
         add_size(table, number_of(backup, "size_bytes"));
         add_size(table, number_of(backup, "stored_bytes"));
-        table_add(table, "%s", is_set(backup, "usable") ? "" : "does not reach the present");
+        table_add(table, "%s",
+                  is_set(backup, "usable")          ? ""
+                  : is_set(backup, "has_bad_pages") ? "has a bad page"
+                  : is_set(backup, "is_damaged")    ? "is damaged"
+                                                    : "does not reach the present");
     }
     table_print(table, "\n");
     (void)fflush(stdout);
@@ -178,7 +190,8 @@ int run_backup_list(struct cli *cli)
     }
     const json_t *running = json_object_get(backups, "running");
     if (exit_code == EXIT_DONE && *text_of(cluster, "leader") != '\0' &&
-        (!json_is_object(running) || strcmp(text_of(running, "task"), "survey") == 0)) {
+        (json_object_get(backups, "tasks") != NULL || !json_is_object(running) ||
+         strcmp(text_of(running, "task"), "survey") == 0)) {
         client_call(cli, PHRASE("/v1/clusters/%s/backups/run?task=survey", cli->arguments[0]), "", &reply);
     }
     if (reply.json != NULL && reply.exit_code == EXIT_DONE) {

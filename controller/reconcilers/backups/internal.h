@@ -6,11 +6,15 @@
  *     repository   its id; source: a node that has it; shown: its location, stanza, retention and archive_command
  *     set_up_ms, every_ms, at_ms, full_every_ms, prove_every_ms
  *     catalog      what the repository held at the last look (agent/backup/survey.h)
- *     wanted       {KIND: serial of the request}; "full" if the wanted backup has to be one
- *     task         {id, kind, node, epoch, started_ms}, a backup's "full" and "primary", a proof's "to" and "target_ms"
- *     attempts     of that kind that were interrupted in a row; remark: why a standby could not take the backup
- *     last         {KIND: {id, time_ms, node, epoch, problem, remark}}
- *     proven       {time_ms, target_ms, backup, node}
+ *     wanted       {KIND: serial of the request}; "full" if the wanted backup has to be one; "expire" for a new retention
+ *     task, proof_task, survey_task   of each lane: {id, kind, node, epoch, started_ms}; a backup's "full" and "primary";
+ *                  a proof's "to" and "target_ms", and the "segment" that is not archived yet
+ *     attempts, proof_attempts, survey_attempts   that were interrupted in a row
+ *     remark       why a standby could not take the backup; may_overlap: the last attempt may still run on a silent node
+ *     last         {KIND: {id, time_ms, node, epoch, problem, remark, has_failed_before for that reason}}
+ *     expiry       why old backups could not be deleted
+ *     proven       {time_ms, target_ms, backup, node, restored, is_withdrawn}: the last success, which may have ended
+ *     damaged      {backups, segments} that are known to be unreadable; damage_serial: when the last was added
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
  *
  * RESTORE_MEMO:
@@ -42,17 +46,30 @@ enum {
     DAY_MS = 24 * HOUR_MS,
 };
 
+/* A lane runs one task at a time, in one slot of the agents. An agent of 0.4.0 has only the first. */
+enum { LANE_WORK, LANE_PROOF, LANE_SURVEY, LANE_NR };
+extern const struct lane_names {
+    const char *kind, *slot, *key; /* The last is the memo's member for the task. */
+} lane_names[LANE_NR];
+
+struct lane {
+    struct runner runner;
+    struct backups *backups;
+    const struct lane_names *names;
+    uint64_t silent_since_ms; /* The agent of its task; 0: it answers. */
+    uint32_t marked_epoch;    /* In which a test restore asked the primary for its commit. */
+};
+
 struct backups {
     const struct reconciler_host *host;
-    struct runner schedule, restore, upkeep, order;
-    bool is_asking;           /* The restore itself is making a request. */
-    uint64_t silent_since_ms; /* The agent of the scheduled task; 0: it answers. */
-    uint32_t marked_epoch;    /* In which a test restore asked the primary for its commit. */
+    struct runner restore, upkeep, order;
+    struct lane lanes[LANE_NR];
+    bool is_asking; /* The restore itself is making a request. */
 
     /* upkeep.c */
     uint32_t upkept; /* The node of its job. */
     struct {
-        uint64_t due_ms;
+        uint64_t due_ms, recheck_ms;
         struct kept_problem problem; /* Why it does not use the repository. */
     } nodes[NODES_MAX];
 
@@ -115,11 +132,24 @@ json_t *backups_revise(const json_t *memo, const struct core *core);
 
 /* --- due.c, which is pure */
 
-/* The kind of task to begin at @now_ms, or NULL. @epoch is the committed one; 0 while that is too new to judge. */
-const char *due_find(const json_t *memo, int64_t now_ms, uint32_t epoch);
-bool due_is_full(const json_t *memo, int64_t now_ms);
-/* The newest backup that reaches the end of the archive; with @is_full only a full one. NULL: there is none. */
+/* Is a task of @kind to begin at @now_ms? @epoch is the committed one; 0 while that is too new to judge. */
+bool due_is_now(const json_t *memo, const char *kind, int64_t now_ms, uint32_t epoch);
+/* @has_bad_page: the node that is to take it. */
+bool due_is_full(const json_t *memo, int64_t now_ms, bool has_bad_page);
+/* The newest backup that reaches the end of the archive; with @is_full the newest full one, even if it does not. NULL:
+ * there is none. */
 const json_t *due_newest_backup(const json_t *memo, bool is_full);
+/* The memo's "proven", unless that has ended with its backup. */
+const json_t *due_find_proof(const json_t *memo);
+/* In any lane, or NULL. */
+const json_t *due_find_task(const json_t *memo, const char *kind);
+
+/* --- damage.c. Both change @next, a BACKUPS_MEMO that is about to be stored. */
+
+/* @damage is that of a failed task (agent/backup/task.h), or NULL. */
+void schedule_note_damage(json_t *next, const json_t *damage);
+/* Takes the catalog from the @result of the task @id. */
+void schedule_note_catalog(json_t *next, const json_t *result, uint64_t id);
 
 /* --- The runners */
 

@@ -99,6 +99,13 @@ static bool judge_test(struct backups *backups, const struct core *core)
                        .hint = "If that is what you want, pass --force."));
 }
 
+/* "14 days" or "2 full backups". One cannot be compared with the other. */
+static bool is_lower(const char *retention, const char *former)
+{
+    return *former != '\0' && (strtoul(retention, NULL, 10) < strtoul(former, NULL, 10) ||
+                               ends_with(retention, "days") != ends_with(former, "days"));
+}
+
 static json_t *compose(struct backups *backups, const struct core *core)
 {
     static const char *const keys[][2] = {
@@ -113,6 +120,13 @@ static json_t *compose(struct backups *backups, const struct core *core)
     }
     if (json_count_at(backups->words, "at_ms") != 0) {
         json_put_number(next, "at_ms", json_count_at(backups->words, "at_ms"));
+    }
+    /* The operator needs room now, even within the days after a restore. */
+    if (is_lower(json_text_at(json_object_get(next, "shown"), "retention"),
+                 json_text_at(json_object_get(memo, "shown"), "retention")) &&
+        json_object_get(next, "catalog") != NULL) {
+        schedule_want(next, "expire");
+        (void)json_object_del(next, "restored_ms");
     }
     json_decref(backups->order.answer);
     backups->order.answer = backups_show_policy(next);
@@ -139,7 +153,10 @@ void order_setup(struct backups *backups, const struct core *core)
         return;
     }
     if (order_next_node(backups)) {
-        const char *token = runner->stage == CHECK ? "leave" : backups->left == 0 ? "take" : "expect";
+        const char *token = runner->stage == CHECK                    ? "leave"
+                            : json_flag_at(backups->found, "is_full") ? "none"
+                            : backups->left == 0                      ? "take"
+                                                                      : "expect";
         runner->stage = TESTED;
         backups_call(backups, runner, backups->asked, backups->words, "test",
                      json_pack("{s:s}", "token", token), CALL_MS);

@@ -66,16 +66,52 @@ static json_t *show_last(const json_t *memo)
     return all;
 }
 
-static json_t *show_running(const struct backups *backups, const struct core *core, const json_t *task)
+static json_t *show_tasks(const struct backups *backups, const struct core *core, const json_t *memo)
 {
-    const json_t *there =
-        backups_find_task(backups, core, record_find(&core->record, json_text_at(task, "node")), SLOT_WORK,
-                          json_count_at(task, "id"));
-    return task == NULL
-               ? json_null()
-               : json_pack("{s:o, s:o, s:o, s:o, s:o}", "task", show_member(task, "kind"), "node",
-                           show_member(task, "node"), "started", show_time(json_time_at(task, "started_ms")),
-                           "phase", show_member(there, "phase"), "percent", show_member(there, "percent"));
+    json_t *tasks = json_array();
+    for (const struct lane_names *lane = lane_names; lane < lane_names + LANE_NR; lane++) {
+        const json_t *task = json_object_get(memo, lane->key),
+                     *there = backups_find_task(backups, core,
+                                                record_find(&core->record, json_text_at(task, "node")),
+                                                lane->slot, json_count_at(task, "id"));
+        if (task != NULL) {
+            (void)json_array_append_new(
+                tasks, json_pack("{s:o, s:o, s:o, s:o, s:o}", "task", show_member(task, "kind"), "node",
+                                 show_member(task, "node"), "started",
+                                 show_time(json_time_at(task, "started_ms")), "phase",
+                                 json_object_get(task, "segment") != NULL ? json_string("archiving")
+                                                                          : show_member(there, "phase"),
+                                 "percent", show_member(there, "percent")));
+        }
+    }
+    return tasks;
+}
+
+static json_t *show_wait(const struct backups *backups, const struct core *core, const json_t *memo)
+{
+    const char *why = "";
+    for (size_t i = 0; i < LANE_NR && *why == '\0'; i++) {
+        why = json_object_get(memo, lane_names[i].key) == NULL
+                  ? runner_waits_for(&backups->lanes[i].runner, core)
+                  : "";
+    }
+    return fields_encode_optional(why);
+}
+
+static void report_bad_page(const struct core *core, uint32_t node, const json_t *place,
+                            struct reconciler_report *report)
+{
+    const char *name = backups_node_name(core, node);
+    problem_list_add(
+        report->problems, REPORT_WARNING, name,
+        PROBLEM(.code = "backup_bad_page", .subject = name,
+                .message = PHRASE("a backup has found a damaged page on %s", name),
+                .detail = PHRASE("Page %" PRIu64 " of %s has a wrong checksum.", json_count_at(place, "page"),
+                                 json_text_at(place, "file")),
+                .hint =
+                    PHRASE("Check its disk. If another node is sound, %srun \"pgregent node reclone %s %s\".",
+                           node == core->record.primary ? "switch over to that one, and " : "", core->cluster,
+                           name)));
 }
 
 static json_t *report_nodes(const struct backups *backups, const struct core *core, const json_t *memo,
@@ -86,6 +122,9 @@ static json_t *report_nodes(const struct backups *backups, const struct core *co
         const json_t *said = backups_ask_agent(backups, core, i);
         struct kept_problem why;
         const char *name = backups_node_name(core, i);
+        if (json_object_get(said, "bad_page") != NULL) {
+            report_bad_page(core, i, json_object_get(said, "bad_page"), report);
+        }
         if (said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository"))) {
             continue;
         }
@@ -122,6 +161,10 @@ static bool report_backup(const struct core *core, const json_t *memo, struct re
     }
     if (find_failure(memo, "backup") != NULL) {
         warn_of(report, "backup_failed", "the last backup failed", find_failure(memo, "backup"));
+    }
+    if (json_is_object(json_object_get(memo, "expiry"))) {
+        problem_list_add(report->problems, REPORT_WARNING, NULL,
+                         problem_decode(json_object_get(memo, "expiry")));
     }
     if (newest == NULL && *json_text_at(catalog, "gap") != '\0') {
         problem_list_add(report->problems, REPORT_WARNING, NULL,
@@ -194,7 +237,7 @@ static bool report_proof(const struct core *core, const json_t *memo, struct rec
 static void report_policy(const struct backups *backups, const struct core *core, const json_t *memo,
                           struct reconciler_report *report)
 {
-    const json_t *catalog = json_object_get(memo, "catalog"), *proven = json_object_get(memo, "proven");
+    const json_t *catalog = json_object_get(memo, "catalog"), *proven = due_find_proof(memo);
     const int64_t from_ms = json_time_at(catalog, "from_ms"),
                   newest_ms = json_time_at(due_newest_backup(memo, false), "finished_ms");
     int64_t until_ms = 0;
@@ -204,22 +247,20 @@ static void report_policy(const struct backups *backups, const struct core *core
     until_ms = from_ms == 0                                   ? 0
                : until_ms > json_time_at(catalog, "until_ms") ? until_ms
                                                               : json_time_at(catalog, "until_ms");
-    json_t *shown = backups_show_policy(memo);
+    json_t *shown = backups_show_policy(memo), *tasks = show_tasks(backups, core, memo);
     (void)json_object_update_new(
         shown,
-        json_pack("{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "restorable_from", show_time(from_ms),
-                  "restorable_until", show_time(until_ms), "newest_backup", show_time(newest_ms), "gap",
-                  show_member(catalog, "gap"), "proven",
+        json_pack("{s:o, s:o, s:o, s:o, s:o, s:O?, s:o, s:o, s:o, s:o}", "restorable_from",
+                  show_time(from_ms), "restorable_until", show_time(until_ms), "newest_backup",
+                  show_time(newest_ms), "gap", show_member(catalog, "gap"), "proven",
                   proven == NULL
                       ? json_null()
                       : json_pack("{s:o, s:o, s:o, s:o}", "time", show_time(json_time_at(proven, "time_ms")),
                                   "target", show_time(json_time_at(proven, "target_ms")), "backup",
                                   show_member(proven, "backup"), "node", show_member(proven, "node")),
-                  "running", show_running(backups, core, json_object_get(memo, "task")), "waits_for",
-                  fields_encode_optional(json_object_get(memo, "task") == NULL
-                                             ? runner_waits_for(&backups->schedule, core)
-                                             : ""),
-                  "last", show_last(memo), "pending_nodes", report_nodes(backups, core, memo, report)));
+                  "running", json_array_get(tasks, 0), "tasks", tasks, "waits_for",
+                  show_wait(backups, core, memo), "last", show_last(memo), "pending_nodes",
+                  report_nodes(backups, core, memo, report)));
     (void)json_object_set(shown, "repository_id", json_object_get(memo, "repository"));
     report_member(report, "backups", shown);
     report_foreign_timeline(core, catalog, report);
@@ -232,7 +273,7 @@ static void report_policy(const struct backups *backups, const struct core *core
                  "When the newest usable backup ended; 0: there is none.", NULL, (double)newest_ms / 1000);
     report_gauge(report, "pgregent_backup_proven_timestamp_seconds",
                  "When a test restore last succeeded; 0: never.", NULL,
-                 (double)json_time_at(proven, "time_ms") / 1000);
+                 (double)json_time_at(json_object_get(memo, "proven"), "time_ms") / 1000);
     report_gauge(report, "pgregent_backup_stale", STALE_HELP, NULL, report_backup(core, memo, report));
     report_gauge(report, "pgregent_backup_unproven", "1: the last test restore failed, or is overdue.", NULL,
                  report_proof(core, memo, report));

@@ -5,16 +5,20 @@
 #include "base/names.h"
 #include "controller/reconcilers/backups/internal.h"
 
-enum { RETRY_MS = 10000, CLEAR_MS = 30 * MINUTE_MS, IDLE_MS = 500 };
+enum { RETRY_MS = 10000, RECHECK_MS = 30000, CLEAR_MS = 30 * MINUTE_MS, IDLE_MS = 500 };
 
 static bool is_stored(const struct backups *backups, const struct core *core, const char *slot, uint64_t id)
 {
     const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
-    return strcmp(slot, SLOT_COPY) == 0
-               ? json_count_at(restore, "id") == id && !json_text_is(restore, "state", "finished") &&
-                     !json_text_is(restore, "state", "failed")
-               : json_count_at(json_object_get(backups_memo(backups, core, BACKUPS_MEMO), "task"), "id") ==
-                     id;
+    for (size_t i = 0; i < LANE_NR; i++) {
+        if (strcmp(slot, SLOT_COPY) != 0 &&
+            json_count_at(json_object_get(backups_memo(backups, core, BACKUPS_MEMO), lane_names[i].key),
+                          "id") == id) {
+            return true;
+        }
+    }
+    return strcmp(slot, SLOT_COPY) == 0 && json_count_at(restore, "id") == id &&
+           !json_text_is(restore, "state", "finished") && !json_text_is(restore, "state", "failed");
 }
 
 /* Returns whether it has started a job. */
@@ -22,7 +26,7 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
 {
     const json_t *said = backups_ask_agent(backups, core, node),
                  *memo = backups_memo(backups, core, BACKUPS_MEMO);
-    for (const char *const *slot = ARGUMENTS(SLOT_WORK, SLOT_SERVER, SLOT_COPY); *slot != NULL; slot++) {
+    for (const char *const *slot = ARGUMENTS(ALL_SLOTS); *slot != NULL; slot++) {
         const uint64_t id = json_count_at(json_object_get(json_object_get(said, "tasks"), *slot), "id");
         if (id != 0 && !is_stored(backups, core, *slot, id)) {
             backups->upkeep.stage = 0;
@@ -30,6 +34,12 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
                          json_pack("{s:s, s:I}", "slot", *slot, "id", (json_int_t)id), CLEAR_MS);
             return true;
         }
+    }
+    if (json_object_get(said, "bad_page") != NULL && core->now_ms >= backups->nodes[node].recheck_ms) {
+        backups->nodes[node].recheck_ms = core->now_ms + RECHECK_MS;
+        backups->upkeep.stage = 0;
+        backups_call(backups, &backups->upkeep, node, NULL, "recheck", NULL, CALL_MS);
+        return true;
     }
     /* A restore from another repository gives that to its node first. */
     if (said == NULL || memo == NULL ||

@@ -1456,7 +1456,7 @@ components:
         proven:
           type: object
           nullable: true
-          description: The last test restore that succeeded.
+          description: The last test restore that succeeded, for as long as its backup is usable.
           required: [time, target, backup, node]
           properties:
             time: {$ref: "#/components/schemas/Time"}
@@ -1466,13 +1466,18 @@ components:
         running:
           type: object
           nullable: true
+          description: The first of `tasks`.
           required: [task, node, started, phase, percent]
-          properties:
+          properties: &running_task
             task: {type: string, enum: [survey, backup, proof]}
             node: {type: string}
             started: {$ref: "#/components/schemas/Time"}
-            phase: {type: string, nullable: true, enum: [starting, copying, restoring, replaying, checking, null]}
+            phase: {type: string, nullable: true, enum: [starting, copying, expiring, archiving, restoring, replaying, checking, null]}
             percent: &percent {type: integer, nullable: true, description: Of the phase.}
+        tasks:
+          type: array
+          description: "All that run: a backup, a test restore and a survey, in this order."
+          items: {type: object, required: [task, node, started, phase, percent], properties: *running_task}
         waits_for: {type: string, nullable: true, description: Why a task that is due has not begun.}
         last:
           type: object
@@ -1528,6 +1533,9 @@ components:
         stored_bytes: {type: integer, description: What it added to the repository.}
         timeline: {type: integer}
         usable: {type: boolean, description: It can be replayed to the end of the archive on the cluster's timeline.}
+        has_bad_pages: {type: boolean, description: It holds a page whose checksum is wrong.}
+        is_damaged: {type: boolean, description: "A restore could not read it, or its files are gone."}
+        first_segment: {type: string, description: The first WAL file that it needs.}
 
     Restore:
       type: object

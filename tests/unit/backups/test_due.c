@@ -10,11 +10,12 @@
 
 #include "controller/reconcilers/backups/internal.h"
 
-#define DAY      ((int64_t)DAY_MS)
-#define HOUR     ((int64_t)HOUR_MS)
-#define MINUTE   ((int64_t)MINUTE_MS)
-#define MIDNIGHT (20819 * DAY) /* 2027-01-01 */
-#define SLOT     (MIDNIGHT + 2 * HOUR)
+#define DAY       ((int64_t)DAY_MS)
+#define HOUR      ((int64_t)HOUR_MS)
+#define MINUTE    ((int64_t)MINUTE_MS)
+#define MIDNIGHT  (20819 * DAY) /* 2027-01-01 */
+#define SLOT      (MIDNIGHT + 2 * HOUR)
+#define LABEL(ms) PHRASE("%lld", (long long)(ms))
 
 enum { EPOCH = 7 };
 
@@ -33,8 +34,15 @@ static json_t *list_backups(void)
 
 static void add_backup(const char *type, int64_t started_ms, bool is_usable)
 {
-    (void)json_array_append_new(list_backups(), json_pack("{s:s, s:I, s:b}", "type", type, "started_ms",
-                                                          (json_int_t)started_ms, "usable", is_usable));
+    (void)json_array_append_new(list_backups(),
+                                json_pack("{s:s, s:s, s:I, s:I, s:b}", "label", LABEL(started_ms), "type",
+                                          type, "started_ms", (json_int_t)started_ms, "finished_ms",
+                                          (json_int_t)started_ms, "usable", is_usable));
+}
+
+static void prove(int64_t started_ms)
+{
+    (void)json_object_set_new(memo, "proven", json_pack("{s:s}", "backup", LABEL(started_ms)));
 }
 
 static void end_task(const char *kind, int64_t time_ms, bool has_succeeded)
@@ -47,8 +55,13 @@ static void end_task(const char *kind, int64_t time_ms, bool has_succeeded)
 
 static const char *find(int64_t now_ms, uint32_t epoch)
 {
-    const char *kind = due_find(memo, now_ms, epoch);
-    return kind != NULL ? kind : "";
+    for (const char *const *kind = (const char *[]){"survey", "backup", "proof", NULL}; *kind != NULL;
+         kind++) {
+        if (due_is_now(memo, *kind, now_ms, epoch)) {
+            return *kind;
+        }
+    }
+    return "";
 }
 
 static const char *find_after_survey(int64_t now_ms)
@@ -77,6 +90,7 @@ static int set_up(void **state)
     add_backup("full", SLOT, true);
     end_task("backup", SLOT + MINUTE, true);
     end_task("proof", SLOT + 2 * MINUTE, true);
+    prove(SLOT);
     return 0;
 }
 
@@ -95,7 +109,7 @@ static void test_four_weeks_of_the_default_schedule(void **state)
     for (int64_t now_ms = SLOT + 5 * MINUTE; now_ms < SLOT + 28 * DAY + HOUR; now_ms += 5 * MINUTE) {
         const char *kind = find_after_survey(now_ms);
         if (strcmp(kind, "backup") == 0) {
-            const bool is_full = due_is_full(memo, now_ms);
+            const bool is_full = due_is_full(memo, now_ms, false);
             assert_int_equal(now_ms % DAY, 2 * HOUR);
             types[strlen(types)] = is_full ? 'F' : '.';
             add_backup(is_full ? "full" : "diff", now_ms + 3000, true);
@@ -146,7 +160,7 @@ static void test_a_gap_calls_for_a_full_backup(void **state)
     add_backup("diff", SLOT + HOUR, true);
     add_backup("diff", SLOT + 2 * HOUR, false);
     assert_ptr_equal(due_newest_backup(memo, false), json_array_get(list_backups(), 1));
-    assert_true(due_is_full(memo, SLOT + 3 * HOUR));
+    assert_true(due_is_full(memo, SLOT + 3 * HOUR, false));
 }
 
 static void test_setup_has_ten_minutes_to_ask_for_the_first_backup(void **state)
@@ -175,9 +189,9 @@ static void test_without_intervals_only_requests_count(void **state)
         schedule_want(memo, *kind); /* Each goes before the former. */
         assert_string_equal(find(now_ms, EPOCH), *kind);
     }
-    assert_false(due_is_full(memo, SLOT + HOUR));
+    assert_false(due_is_full(memo, SLOT + HOUR, false));
     schedule_want(memo, "full");
-    assert_true(due_is_full(memo, SLOT + HOUR));
+    assert_true(due_is_full(memo, SLOT + HOUR, false));
 }
 
 static void test_a_failed_proof_is_retried_after_six_hours_or_a_new_backup(void **state)
@@ -228,6 +242,131 @@ static void test_a_clock_that_was_a_year_ahead_does_not_stop_the_schedule(void *
     expect_from(SLOT + 2 * DAY, "backup");
 }
 
+static json_t *find_last(const char *kind)
+{
+    return json_object_get(json_object_get(memo, "last"), kind);
+}
+
+static void fail_task(const char *kind, int64_t time_ms, const char *code)
+{
+    end_task(kind, time_ms, false);
+    (void)json_object_set_new(json_object_get(find_last(kind), "problem"), "reason_code", json_string(code));
+}
+
+static void note_damage(const char *kind, const char *name)
+{
+    json_t *damage = json_pack("{s:s}", kind, name);
+    schedule_note_damage(memo, damage);
+    json_decref(damage);
+}
+
+/* Of a survey with that @id. It takes over @catalog. */
+static void note_catalog(json_t *catalog, uint64_t id)
+{
+    json_t *result = json_pack("{s:o}", "catalog", catalog);
+    (void)json_object_clear(json_object_get(memo, "wanted"));
+    schedule_note_catalog(memo, result, id);
+    json_decref(result);
+}
+
+static void test_a_test_restore_holds_up_nothing(void **state)
+{
+    (void)state;
+    (void)json_object_set_new(memo, "proof_task", json_pack("{s:s}", "kind", "proof"));
+    assert_true(due_is_now(memo, "backup", SLOT + 8 * DAY, EPOCH));
+    (void)json_object_set_new(memo, "task", json_pack("{s:s}", "kind", "backup"));
+    assert_true(due_is_now(memo, "survey", SLOT + 8 * DAY, EPOCH));
+    assert_false(due_is_now(memo, "backup", SLOT + 8 * DAY, EPOCH));
+}
+
+static void test_a_test_restore_of_an_older_leader_is_not_begun_again(void **state)
+{
+    (void)state;
+    schedule_want(memo, "proof");
+    assert_string_equal(find_after_survey(SLOT + HOUR), "proof");
+    (void)json_object_set_new(memo, "task", json_pack("{s:s}", "kind", "proof"));
+    assert_string_equal(find_after_survey(SLOT + HOUR), "");
+}
+
+static void test_a_proof_ends_with_its_backup_and_with_a_restore(void **state)
+{
+    (void)state;
+    assert_non_null(due_find_proof(memo));
+    put("restored", 5);
+    assert_null(due_find_proof(memo));
+    put("restored", 0);
+    add_backup("full", SLOT + 3 * MINUTE, true);
+    end_task("backup", SLOT + 4 * MINUTE, true);
+    assert_string_equal(find_after_survey(SLOT + 4 * MINUTE), "");
+    (void)json_array_remove(list_backups(), 0);
+    assert_null(due_find_proof(memo));
+    assert_string_equal(find_after_survey(SLOT + 4 * MINUTE), "proof");
+}
+
+static void test_bad_pages_everywhere_get_one_backup_in_each_slot(void **state)
+{
+    (void)state;
+    add_backup("full", SLOT + HOUR, false);
+    (void)json_object_set_new(json_array_get(list_backups(), 1), "has_bad_pages", json_true());
+    fail_task("backup", SLOT + HOUR, "backup_bad_page");
+    expect_from(SLOT + DAY, "backup");
+    assert_false(due_is_full(memo, SLOT + DAY, true));
+    assert_true(due_is_full(memo, SLOT + DAY, false));
+}
+
+static void test_a_second_damaged_backup_is_not_replaced_before_its_time(void **state)
+{
+    (void)state;
+    note_damage("backup", LABEL(SLOT));
+    (void)json_object_clear(json_object_get(memo, "wanted"));
+    fail_task("proof", SLOT + 2 * MINUTE, "backup_damaged");
+    expect_from(SLOT + 11 * MINUTE, "backup");
+    (void)json_object_set_new(find_last("proof"), "has_failed_before", json_true());
+    expect_from(SLOT + DAY, "backup");
+}
+
+static void test_a_damaged_backup_is_withdrawn_even_by_a_survey_that_began_earlier(void **state)
+{
+    (void)state;
+    add_backup("full", SLOT + HOUR, true);
+    json_t *stale = json_deep_copy(json_object_get(memo, "catalog"));
+    (void)json_object_set_new(stale, "damaged", json_object());
+    note_damage("backup", LABEL(SLOT));
+    assert_null(due_find_proof(memo));
+    assert_int_equal(json_count_at(json_object_get(memo, "catalog"), "from_ms"), SLOT + HOUR);
+    note_catalog(json_deep_copy(stale), json_count_at(memo, "serial") - 1);
+    assert_false(json_flag_at(json_array_get(list_backups(), 0), "usable"));
+    assert_string_equal(find_after_survey(SLOT + HOUR), "survey");
+    note_catalog(stale, json_count_at(memo, "serial") + 1);
+    assert_int_equal(json_object_size(json_object_get(memo, "damaged")), 0);
+    assert_string_equal(find_after_survey(SLOT + 3 * MINUTE), "proof");
+}
+
+static void test_a_damaged_segment_withdraws_the_backups_before_it(void **state)
+{
+    (void)state;
+    add_backup("diff", SLOT + HOUR, true);
+    (void)json_object_set_new(json_array_get(list_backups(), 1), "first_segment",
+                              json_string("000000020000000000000009"));
+    note_damage("segment", "000000010000000000000008");
+    assert_int_equal(json_count_at(json_object_get(memo, "catalog"), "from_ms"), SLOT + HOUR);
+    note_damage("segment", "000000020000000000000009");
+    assert_int_equal(json_count_at(json_object_get(memo, "catalog"), "from_ms"), 0);
+    assert_null(due_newest_backup(memo, false));
+}
+
+static void test_a_full_backup_counts_until_it_expires_even_if_a_survey_lists_only_later_ones(void **state)
+{
+    (void)state;
+    for (json_int_t from_ms = SLOT; from_ms <= SLOT + HOUR; from_ms += HOUR) {
+        note_catalog(json_pack("{s:I, s:[{s:s, s:I, s:b}]}", "from_ms", from_ms, "backups", "type", "diff",
+                               "finished_ms", (json_int_t)(SLOT + DAY), "usable", true),
+                     1);
+        assert_int_equal(due_is_full(memo, SLOT + DAY, false), from_ms != SLOT);
+        assert_int_equal(due_find_proof(memo) == NULL, from_ms != SLOT);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -244,6 +383,14 @@ int main(void)
         TEST(test_surveys),
         TEST(test_a_slow_clock_repeats_no_backup),
         TEST(test_a_clock_that_was_a_year_ahead_does_not_stop_the_schedule),
+        TEST(test_a_test_restore_holds_up_nothing),
+        TEST(test_a_test_restore_of_an_older_leader_is_not_begun_again),
+        TEST(test_a_proof_ends_with_its_backup_and_with_a_restore),
+        TEST(test_bad_pages_everywhere_get_one_backup_in_each_slot),
+        TEST(test_a_second_damaged_backup_is_not_replaced_before_its_time),
+        TEST(test_a_damaged_backup_is_withdrawn_even_by_a_survey_that_began_earlier),
+        TEST(test_a_damaged_segment_withdraws_the_backups_before_it),
+        TEST(test_a_full_backup_counts_until_it_expires_even_if_a_survey_lists_only_later_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
