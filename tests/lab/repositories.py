@@ -63,6 +63,15 @@ class SharedPath(Repository):
     def attach(self, machine):
         machine.mount(self.directory, self.url)
 
+    @contextlib.contextmanager
+    def down(self):
+        """Only root can enter it."""
+        self.directory.chmod(0)
+        try:
+            yield
+        finally:
+            self.directory.chmod(0o750)
+
     def files(self, prefix=""):
         names = (str(path.relative_to(self.directory)) for path in self.directory.rglob("*") if path.is_file())
         return sorted(name for name in names if name.startswith(prefix))
