@@ -6,10 +6,11 @@ restore gave any data. The steps of each history are in build/restores/SEED.log.
 """
 import argparse
 import collections
-import concurrent.futures
+import multiprocessing
 import os
 import pathlib
 import random
+import signal
 import subprocess
 import sys
 import tempfile
@@ -27,7 +28,8 @@ from lab.hosts import Lab  # noqa: E402
 from lab.restores.run import RESTORES, Report, Run, tabulate  # noqa: E402
 
 
-def play(seed: int, restores: int, keeps_going: bool) -> Report:
+def play(plan: tuple[int, int, bool]) -> Report:
+    seed, restores, keeps_going = plan
     with Lab() as lab, open(LOGS / f"{seed}.log", "w", encoding="utf-8") as log:
         return Run(lab, seed, keeps_going, lambda line: print(line, file=log, flush=True)).play(restores)
 
@@ -44,6 +46,7 @@ def run_isolated() -> int:
             prefix = ["unshare", "--mount", "--propagation", "private"]
         else:
             environment["TMPDIR"] = place
+        signal.signal(signal.SIGINT, lambda *_: None)  # The child gets it too, and needs its files until it has ended.
         return subprocess.run([*prefix, sys.executable, *sys.argv], env=environment, check=False).returncode
 
 
@@ -63,16 +66,15 @@ def main() -> int:
     began, reports = time.monotonic(), []
     sizes = [min(RESTORES, left) for left in range(arguments.restores, 0, -RESTORES)]
     print(f"# seeds {arguments.seed} to {arguments.seed + len(sizes) - 1}; their steps go to {LOGS}", flush=True)
-    with concurrent.futures.ProcessPoolExecutor(arguments.jobs) as pool:
-        runs = [pool.submit(play, seed, size, arguments.keep_going) for seed, size in enumerate(sizes, arguments.seed)]
-        for run in (run for run in runs if not run.cancelled()):
-            reports.append(report := run.result())
+    with multiprocessing.Pool(arguments.jobs) as pool:  # Its end stops the histories that still run, with their labs.
+        plans = [(seed, size, arguments.keep_going) for seed, size in enumerate(sizes, arguments.seed)]
+        for report in pool.imap_unordered(play, plans):
+            reports.append(report)
             if report.failures:
                 print(report.explain())
-            if report.failures and not arguments.keep_going:
-                for other in runs:
-                    other.cancel()
             print(f"{'not ok' if report.failures else 'ok'} - seed {report.seed}", flush=True)
+            if report.failures and not arguments.keep_going:
+                break
 
     outcomes: collections.Counter[str] = sum((report.outcomes for report in reports), collections.Counter())
     failures = [failure for report in reports for failure in report.failures]
