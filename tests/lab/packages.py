@@ -9,7 +9,8 @@ import subprocess
 from lab import postgres
 from lab.controllers import ROOT
 
-RELEASES = {"0.2.0": "6412ec5", "0.3.0": "ab9251a1"}  # Those that have a package, with their commits.
+# Those that have a package, with their commits.
+RELEASES = {"0.2.0": "6412ec5", "0.3.0": "ab9251a1", "0.4.0": "1d8d5004"}
 SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 
 

@@ -14,6 +14,7 @@ enum obstacle {
     BELOW_FORMAT_2,
     BELOW_FORMAT_3,
     BELOW_FORMAT_4,
+    BELOW_FORMAT_5,
     NOT_ADOPTED,
     PAUSED,
     USURPED,
@@ -50,6 +51,7 @@ static const enum obstacle table[INTENT_NR][6] = {
     [INTENT_BACKUP] = {RESTORE, STOP, NO_PRIMARY},
     [INTENT_RESTORE_BESIDE] = {BELOW_FORMAT_4, NOT_ADOPTED},
     [INTENT_RESTORE] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTART, STOP, SETTINGS},
+    [INTENT_USE_FORMAT_5] = {BELOW_FORMAT_5},
 };
 
 /* Returns true. */
@@ -72,6 +74,7 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
     case BELOW_FORMAT_2:
     case BELOW_FORMAT_3:
     case BELOW_FORMAT_4:
+    case BELOW_FORMAT_5:
         return core->format < 2U + obstacle - BELOW_FORMAT_2 &&
                because(.code = "upgrade_incomplete", .message = "not every controller supports this request",
                        .hint = "Upgrade the older ones; \"pgregent controller list\" shows their versions.");

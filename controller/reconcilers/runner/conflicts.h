@@ -25,6 +25,7 @@ enum intent {
     INTENT_BACKUP, /* Or a test restore. */
     INTENT_RESTORE_BESIDE,
     INTENT_RESTORE,
+    INTENT_USE_FORMAT_5, /* For a memo that an earlier release would misread. */
     INTENT_NR
 };
 

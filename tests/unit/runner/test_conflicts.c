@@ -60,7 +60,7 @@ static int set_up(void **state)
     (void)state;
     core_init(&core, "main");
     core.leads = core.record.adopted = true;
-    core.format = 4;
+    core.format = 5;
     memos = json_object();
     return 0;
 }
@@ -74,14 +74,17 @@ static int tear_down(void **state)
 
 static void test_an_unfinished_upgrade(void **state)
 {
+    const unsigned after_3 = FORMAT_4 | OF(USE_FORMAT_5);
     (void)state;
     expect(NULL, 0);
+    core.format = 4;
+    expect_only("upgrade_incomplete", OF(USE_FORMAT_5));
     core.format = 3;
-    expect_only("upgrade_incomplete", FORMAT_4);
+    expect_only("upgrade_incomplete", after_3);
     core.format = 2;
-    expect_only("upgrade_incomplete", FORMAT_4 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS));
+    expect_only("upgrade_incomplete", after_3 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS));
     core.format = 1;
-    expect_only("upgrade_incomplete", FORMAT_4 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS) | OF(RESTART));
+    expect_only("upgrade_incomplete", after_3 | OF(CHECK_SETTINGS) | OF(ROTATE_PASSWORDS) | OF(RESTART));
 }
 
 static void test_a_cluster_that_is_not_managed(void **state)
