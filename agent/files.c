@@ -117,6 +117,16 @@ bool file_replace_through(const char *path, const char *temporary, const char *t
            (!is_durable || path_sync(dirname(TEXT("%s", path))));
 }
 
+bool file_replace_bytes(const char *path, const void *bytes, size_t length)
+{
+    const char *temporary = TEXT("%s.new", path);
+    const int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    errno = fd >= 0 ? ENOSPC : errno; /* If the write is short. */
+    return close_keeping_errno(fd,
+                               fd >= 0 && write(fd, bytes, length) == (ssize_t)length && fsync(fd) == 0) &&
+           rename(temporary, path) == 0 && path_sync(dirname(TEXT("%s", path)));
+}
+
 bool file_system_sync(const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);

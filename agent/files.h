@@ -34,6 +34,7 @@ const char *last_lines(const char *text, unsigned n);
 bool file_replace(const char *path, const char *text, bool is_durable);
 /* The same with another name than PATH.new for the file in between. */
 bool file_replace_through(const char *path, const char *temporary, const char *text, bool is_durable);
+bool file_replace_bytes(const char *path, const void *bytes, size_t length); /* Durably. */
 
 bool file_system_sync(const char *path); /* Much faster than syncing a data directory file by file. */
 

@@ -24,9 +24,18 @@
  *   room     Refuses unless a clone of "size_bytes" fits beside the node's data.
  *   start    Begins the task "id" of a "kind", and answers at once. It does nothing if that task runs or has ended.
  *   clear    Ends the task "id" in "slot", and removes what it has left.
- *   release  Deletes the data that restores have kept.
+ *   release  Deletes the data that restores have kept; or "only" that of one epoch.
+ *   announce Puts the cluster's tenures (cluster/tenure.h) and a sign of life into the repository. If the node "is_primary"
+ *            and knows more about the last one, it only returns that as "completed".
+ *   final    On the primary that a restore has stopped: the result has the "lsn" before which all its commits lie.
+ *   salvage  Archives what that primary could not, from the kept data.
  *
- * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced.
+ * With each goes "own", what the leader knows of the cluster's repository: its "location" and "stanza"; "timelines", the
+ * names of the tenures; "archived_lsn", up to which the primary has archived, and whether it still "is_archiving";
+ * "damaged" files; and the last survey's "gap" and "surveyed_lsn".
+ *
+ * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced. With
+ * "surrenders", it makes the node's data the start of that copy instead.
  *
  * The result of `status` has this member. Each slot holds one task, whose "state" is "running", "done", "failed" or
  * "interrupted". "is_outdated" means that `use` is needed again, as after a major upgrade has changed the data directory.
@@ -45,7 +54,7 @@
 #define AGENT_RESTORE    "restore"
 #define AGENT_REPOSITORY "repository"
 
-#define SLOT_WORK   "work" /* A backup, or a survey that "expires". Without "has_slots", also the next two. */
+#define SLOT_WORK   "work"   /* A backup, or a survey that "expires". Below "format" 5, also the next two. */
 #define SLOT_PROOF  "proof"  /* A test restore */
 #define SLOT_SURVEY "survey" /* Reads the repository */
 #define SLOT_SERVER "server" /* On the primary, during a backup on a standby */
@@ -57,6 +66,9 @@
 #define BACKUP_ID_IN_USE  BACKUP_DIRECTORY "/repository"
 #define BACKUP_BAD_PAGE   BACKUP_DIRECTORY "/bad-page"
 #define PGBACKREST_CONFIG "pgbackrest.conf"
+
+/* In the archive. A cluster that runs writes it every minute, so that no other one takes the repository over. */
+#define SIGN_OF_LIFE "pgregent-alive"
 
 enum { REPOSITORY_ID_SIZE = 33, BACKUP_PORT = 7435 };
 

@@ -52,6 +52,7 @@ TARGETS = {
     "spec": "check_frontend spec_write",
     "timestamp": "timestamp_parse search_zones",
     "vote": "vote_load logfile_next",
+    "wal-scan": "complete find_data",
     "wal-tail": "wal_tail_find_end read_record",
     "words": "lsn_format pg_conninfo_parse conninfo_show",
 }

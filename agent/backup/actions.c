@@ -199,34 +199,32 @@ static void plan(struct job *job)
                    json_is_true(json_object_get(job->arguments, "beside")) ? SCRATCH_BESIDE : SCRATCH_RESTORE,
                    &scratch);
     scratch_map_tablespaces(job, &scratch, &made, &ignored);
-    scratch_require_room(job, &scratch, made.backup->size_bytes);
+    const uint64_t wal_bytes = made.end - made.backup->first.lsn;
+    scratch_require_room(job, &scratch, made.backup->size_bytes, wal_bytes);
+    if (json_is_true(json_object_get(job->arguments, "in_place"))) { /* Later, the cluster is stopped. */
+        (void)plan_find_stop(job, &made, scratch.stop);
+    }
     if (scratch.use == SCRATCH_RESTORE) {
         places_require_movable(job);
     }
     job->result = plan_encode(&made);
-    (void)json_object_set_new(job->result, "shown", describe(job, &made.survey.repository));
+    (void)json_object_update_new(job->result,
+                                 json_pack("{s:o, s:I}", "shown", describe(job, &made.survey.repository),
+                                           "wal_bytes", (json_int_t)wal_bytes));
 }
 
 static void room(struct job *job)
 {
     struct scratch scratch;
-    struct names links;
-    char place[PATH_MAX];
     scratch_locate(job, SCRATCH_RESTORE, &scratch);
-    places_list_links(job->place, &links);
-    for (size_t i = 0; i < links.n; i++) {
-        if (starts_with(links.list[i], "pg_tblspc/") && link_read(job->place, links.list[i], place)) {
-            names_add(&scratch.disks, places_find_disk(place));
-        }
-    }
-    names_release(&links);
-    scratch_require_room(job, &scratch, json_count_at(job->arguments, "size_bytes"));
+    scratch_require_room(job, &scratch, json_count_at(job->arguments, "size_bytes"),
+                         json_count_at(job->arguments, "wal_bytes"));
 }
 
 static void release(struct job *job)
 {
     job_answer(job); /* It may take minutes. */
-    aside_release_kept(job);
+    aside_release_kept(job, (uint32_t)json_count_at(job->arguments, "only"));
 }
 
 /* --- Tasks */
@@ -276,10 +274,22 @@ void verb_backup(struct job *job)
     static const struct {
         const char *name;
         void (*run)(struct job *job);
-    } actions[] = {{"test", test},   {"create", create},       {"use", use},
-                   {"mark", mark},   {"plan", plan},           {"room", room},
-                   {"start", start}, {"clear", clear},         {"release", release},
-                   {"await", await}, {"recheck", take_recheck}};
+    } actions[] = {
+        {"test", test},
+        {"create", create},
+        {"use", use},
+        {"mark", mark},
+        {"await", await},
+        {"plan", plan},
+        {"room", room},
+        {"start", start},
+        {"clear", clear},
+        {"release", release},
+        {"recheck", take_recheck},
+        {"final", salvage_find_end},
+        {"salvage", salvage_kept},
+        {"announce", timelines_announce},
+    };
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (json_text_is(job->arguments, "action", actions[i].name)) {
             actions[i].run(job);

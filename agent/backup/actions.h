@@ -13,6 +13,11 @@ void install_make_copy(struct job *job);
 void install_remove_copy(struct job *job);
 void verb_restore(struct job *job);
 
+/* --- salvage.c: the actions "final" and "salvage" */
+
+void salvage_find_end(struct job *job);
+void salvage_kept(struct job *job);
+
 /* --- take.c: the tasks "backup", "server" and "survey" */
 
 void take_backup(struct job *job);

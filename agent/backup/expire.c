@@ -54,17 +54,16 @@ json_t *expire_backups(struct job *job, const struct survey *survey, bool is_bef
         (json_text_is(options, "expire-auto", "n") && json_text_is(job->arguments, "kind", "backup"))) {
         return json_null();
     }
-    struct program program = {.has_no_deadline = true};
-    char error[PHRASE_SIZE];
+    struct program program = {.is_apart = true, .has_no_deadline = true};
     task_progress(job, "expiring", -1);
     if (*ballast == '/') { /* `expire` writes before it deletes. */
         (void)unlink(ballast);
     }
     const bool has_expired =
-        pgbackrest_run(job, repository,
+        pgbackrest_try(job, repository,
                        ARGUMENTS("expire", n_sound < n_full ? "--repo1-retention-full-type=count" : NULL,
                                  TEXT("--repo1-retention-full=%u", n_full)),
-                       &program, PROBLEM(.code = NULL));
+                       &program) == 0;
     const int fd = *ballast == '/' ? open(ballast, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
     if (fd >= 0) {
         (void)posix_fallocate(fd, 0, BALLAST_BYTES);
@@ -75,8 +74,7 @@ json_t *expire_backups(struct job *job, const struct survey *survey, bool is_bef
                : problem_encode(PROBLEM(
                          .code = "backup_not_expired", .subject = job->node,
                          .message = "old backups could not be deleted",
-                         .detail = PHRASE("pgBackRest: %s",
-                                          store_find_error(repository->definition, program.output, error)),
+                         .detail = PHRASE("pgBackRest: %s", program.output),
                          .hint =
                              "Remove the cause, or the repository will fill up. The next backup tries again."));
 }

@@ -1,18 +1,21 @@
 /* The copy that `pgregent restore` makes, and its way into the data directory.
  *
- *     restoring ─► ready ─► sealed ─► the node's data is kept ─► in new/ ─► installed
+ *     filled ─► replayed ─► ready ─► sealed ─► the node's data is kept ─► in new/ ─► installed
+ *                    └─► prepared ─► the node is re-cloned (agent/worker/prepared.h)
  *
- * The files `ready` and `sealed` beside the copy mark the first steps. After that, the place of the files tells how far it
- * is, so a repeated request continues where a killed worker stopped. */
+ * Files of those names beside the copy mark the first steps. After that, the place of the files tells how far it is, so a
+ * repeated request continues where a killed worker stopped. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "agent/backup/actions.h"
 #include "agent/backup/scratch.h"
+#include "agent/backup/seek.h"
 #include "agent/backup/task.h"
 #include "agent/settings.h"
 #include "agent/worker/aside.h"
@@ -25,7 +28,10 @@
 #include "agent/worker/wal.h"
 #include "base/json_stream.h"
 
-#define MARK(scratch, name) TEXT("%s/" name, (scratch)->home)
+static bool is_asked(const struct job *job, const char *flag)
+{
+    return json_is_true(json_object_get(job->arguments, flag));
+}
 
 static void remove_copy(struct job *job, enum scratch_use use)
 {
@@ -40,89 +46,150 @@ void install_remove_copy(struct job *job)
     remove_copy(job, SCRATCH_RESTORE);
 }
 
-/* NULL unless the copy is complete, and that of this request. */
-static json_t *read_ready(const struct job *job, const struct scratch *scratch)
+static void take_version(struct job *job, const struct scratch *scratch)
 {
-    json_t *ready = json_load_file(MARK(scratch, "ready"), 0, NULL);
-    if (json_count_at(ready, "id") != json_count_at(job->arguments, "id")) {
-        json_decref(ready);
-        return NULL;
-    }
-    return ready;
+    char version[16];
+    node_set_version(
+        job, (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", scratch->data), version, sizeof version), NULL,
+                               10));
 }
 
-static void move_wal_to_its_disk(struct job *job, const struct scratch *scratch)
+static json_t *make_replayed(struct job *job, struct scratch *scratch)
 {
-    char place[PATH_MAX];
-    const char *wal = TEXT("%s/pg_wal", scratch->data);
-    if (*job->place != '\0' && path_is_link(TEXT("%s/pg_wal", job->place))) {
-        struct program move = {.arguments = ARGUMENTS("mv", "-T", wal, places_name(job, "pg_wal", "", place)),
-                               .is_apart = true};
-        job_require(job, program_run(job, &move) == 0 && symlink(place, wal) == 0, "move the restored WAL to",
-                    place);
+    struct plan plan;
+    json_t *replayed = scratch_read_mark(job, scratch, "replayed");
+    if (replayed == NULL) {
+        plan_restore(job, &plan);
+        remove_copy(job, scratch->use == SCRATCH_BESIDE ? SCRATCH_RESTORE : SCRATCH_BESIDE);
+        scratch_fill(job, scratch, &plan);
+        replayed = replay_to_target(job, scratch, &plan);
+        (void)json_object_set_new(replayed, "stop", json_string(scratch->stop));
+        scratch_write_mark(job, scratch, "replayed", json_incref(replayed));
     }
+    (void)text_format(scratch->stop, sizeof scratch->stop, "%s", json_text_at(replayed, "stop"));
+    take_version(job, scratch);
+    return replayed;
 }
 
 static json_t *make_ready(struct job *job, struct scratch *scratch)
 {
-    struct plan plan;
-    plan_restore(job, &plan);
-    install_remove_copy(job);
-    scratch_fill(job, scratch, &plan);
-    if (scratch->use == SCRATCH_RESTORE) {
-        move_wal_to_its_disk(job, scratch);
-    }
-    json_t *ready = replay_to_target(job, scratch, &plan);
+    json_t *ready = make_replayed(job, scratch);
     task_progress(job, "starting", -1);
-    places_sync(job, scratch->data);
     json_t *server = scratch_start(job, scratch);
+    (void)json_object_set_new(ready, "dropped_databases", databases_verify(job, scratch, server));
     if (scratch->use == SCRATCH_RESTORE) {
         roles_renew(job, server);
+        (void)json_object_set_new(
+            ready, "fork", replay_describe_fork(job, scratch, (uint32_t)json_count_at(ready, "timeline")));
     }
     json_decref(server);
-    (void)json_object_set(ready, "id", json_object_get(job->arguments, "id"));
-    char *text = json_dumps(ready, JSON_COMPACT);
-    job_require(job, file_replace(MARK(scratch, "ready"), text, true), "write to", scratch->home);
-    free(text);
+    scratch_write_mark(job, scratch, "ready", json_incref(ready));
     job_step(job, "restore.ready");
     return ready;
+}
+
+/* The leader starts the task again when it knows the fork. */
+static _Noreturn void make_prepared(struct job *job, struct scratch *scratch)
+{
+    const json_t *fork = json_object_get(job->arguments, "fork");
+    json_t *prepared = scratch_read_mark(job, scratch, "prepared");
+    if (!is_asked(job, "in_place")) { /* This node may be the primary, and still serves. */
+        task_yield();
+    }
+    if (prepared == NULL) {
+        json_decref(make_replayed(job, scratch));
+    }
+    if (prepared == NULL && fork != NULL) {
+        task_progress(job, "replaying", -1);
+        replay_across_fork(job, scratch, fork);
+        scratch_unconfigure(job, scratch);
+        scratch_write_mark(job, scratch, "prepared", json_deep_copy(fork));
+        job_step(job, "restore.prepared");
+    }
+    task_finish(job, json_pack("{s:b}", "is_prepared", prepared != NULL || fork != NULL));
 }
 
 void install_make_copy(struct job *job)
 {
     struct scratch scratch;
-    char version[16];
-    scratch_locate(job,
-                   json_is_true(json_object_get(job->arguments, "beside")) ? SCRATCH_BESIDE : SCRATCH_RESTORE,
-                   &scratch);
-    json_t *ready = read_ready(job, &scratch);
+    scratch_locate(job, is_asked(job, "beside") ? SCRATCH_BESIDE : SCRATCH_RESTORE, &scratch);
+    if (is_asked(job, "follows")) {
+        make_prepared(job, &scratch);
+    }
+    json_t *ready = scratch_read_mark(job, &scratch, "ready");
     ready = ready != NULL ? ready : make_ready(job, &scratch);
-    if (!path_exists(MARK(&scratch, "sealed"))) {
-        node_set_version(
-            job, (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", scratch.data), version, sizeof version),
-                                   NULL, 10));
+    if (!path_exists(SCRATCH_FILE(&scratch, "sealed"))) {
+        take_version(job, &scratch);
         (void)json_object_update_new(ready, scratch_start(job, &scratch));
     }
     task_finish(job, ready);
 }
 
+/* --- A restore in place */
+
+/* The node's data becomes the copy, of which pgBackRest keeps the files that are the same in the backup. */
+static void surrender(struct job *job, const struct scratch *scratch)
+{
+    char kept[PATH_MAX];
+    const uint32_t epoch = job->epoch + 1;
+    if (scratch_read_mark(job, scratch, "filled") != NULL) { /* The request is late. */
+        return;
+    }
+    task_reserve(job, SLOT_COPY);
+    if (journal_has_server(job)) {
+        aside_free_name(job, epoch);
+        clone_remove_leftovers(job);
+    }
+    aside_keep_data(job, epoch);
+    if (path_exists(aside_name_kept(job, epoch, kept))) {
+        install_remove_copy(job);
+        job_require(job,
+                    mkdir(scratch->home, 0700) == 0 && rename(kept, scratch->data) == 0 &&
+                        path_sync(scratch->home),
+                    "move", kept);
+    }
+    aside_release_kept(job, epoch);
+}
+
 /* --- Installing it */
 
+/* With this cluster's identifier, pgBackRest refuses to archive it to the repository that it came from. To this cluster's
+ * own archive it is a timeline that shares nothing with the others. */
+static void make_own(struct job *job, const struct scratch *scratch, uint32_t timeline)
+{
+    const uint64_t identifier = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10);
+    const char *history = TEXT("%08" PRIX32 ".history", timeline);
+    struct program reset = {.arguments = ARGUMENTS(TEXT("%s/pg_resetwal", job->bin), scratch->data),
+                            .has_no_deadline = true};
+    if (control_read_state(scratch->data) != CONTROL_SHUT_DOWN) {
+        json_decref(scratch_start(job, scratch));
+        scratch_stop(job, scratch);
+    }
+    control_set_identifier(job, scratch->data, identifier);
+    if (program_run(job, &reset) != 0) {
+        job_refuse(job, PROBLEM(.code = "restore_failed",
+                                .message = "pg_resetwal could not detach the copy from its cluster",
+                                .detail = last_lines(reset.output, 2)));
+    }
+    job_require(job,
+                file_replace(TEXT("%s/pg_wal/%s", scratch->data, history),
+                             "1\t0/1\tfilled from another cluster\n", true) &&
+                    file_replace(TEXT("%s/pg_wal/archive_status/%s.ready", scratch->data, history), "", true),
+                "write", history);
+}
+
 /* It gets the node's configuration, and starts as a fenced primary. The core takes the fence away when it has settled. */
-static void seal(struct job *job, const struct scratch *scratch, const struct repository *repository)
+static void seal(struct job *job, const struct scratch *scratch, const struct repository *repository,
+                 uint32_t timeline)
 {
     char conninfo[SETTING_VALUE_SIZE], command[PHRASE_SIZE];
     struct program program;
     scratch_stop(job, scratch);
-    job_require(job, file_replace(MARK(scratch, "sealed"), "", true), "write to", scratch->home);
-    for (const char *const *name = ARGUMENTS("postgresql.conf", "pg_hba.conf", "pg_ident.conf");
-         *name != NULL; name++) {
-        const char *path = TEXT("%s/%s", scratch->data, *name);
-        job_require(job,
-                    tree_remove(path) &&
-                        (link(TEXT("%s/%s", scratch->home, *name), path) == 0 || errno == ENOENT),
-                    "replace", path);
+    job_require(job, file_replace(SCRATCH_FILE(scratch, "sealed"), "", true), "write to", scratch->home);
+    if (is_asked(job, "staging")) {
+        make_own(job, scratch, timeline);
     }
+    scratch_unconfigure(job, scratch);
     journal_make_standby(job, scratch->data,
                          settings_find(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", conninfo));
     /* On new hosts nothing archives yet, and the first checkpoint would recycle the start of the timeline. */
@@ -134,7 +201,9 @@ static void seal(struct job *job, const struct scratch *scratch, const struct re
         {.name = "synchronous_standby_names", .value = NAMES_FENCED},
         {.name = "default_transaction_read_only", .value = "on"},
         {.name = "wal_receiver_timeout"},
-        {.name = has_command && present != NULL && strcmp(present, "off") != 0 ? NULL : "archive_mode",
+        {.name = is_asked(job, "staging") || (has_command && present != NULL && strcmp(present, "off") != 0)
+                     ? NULL
+                     : "archive_mode",
          .value = "on"},
         {.name = "archive_command", .value = command},
         {.name = NULL}};
@@ -151,16 +220,17 @@ void verb_restore(struct job *job)
     struct scratch scratch;
     struct repository repository;
     struct wal wal;
-    char version[16];
     const char *new = TEXT("%s/new", job->work);
     store_open_repository(job, &repository);
     scratch_locate(job, SCRATCH_RESTORE, &scratch);
-    json_t *ready = read_ready(job, &scratch);
+    if (is_asked(job, "surrenders")) {
+        surrender(job, &scratch);
+        return;
+    }
+    json_t *ready = scratch_read_mark(job, &scratch, "ready");
     if (ready != NULL && path_exists(scratch.data)) {
-        node_set_version(
-            job, (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", scratch.data), version, sizeof version),
-                                   NULL, 10));
-        seal(job, &scratch, &repository);
+        take_version(job, &scratch);
+        seal(job, &scratch, &repository, (uint32_t)json_count_at(ready, "timeline"));
         const uint32_t epoch = job->epoch + 1; /* The restore is about to begin it. */
         if (journal_has_server(job)) {
             aside_free_name(job, epoch);
@@ -186,7 +256,9 @@ void verb_restore(struct job *job)
                                 .hint = "Run \"pgregent restore --to\" again."));
     }
     json_decref(ready);
-    store_use_repository(job, &repository);
+    if (!is_asked(job, "staging")) {
+        store_use_repository(job, &repository);
+    }
     clone_remove_leftovers(job);
     planned_stop_forget(job->config);
     server_start(job);

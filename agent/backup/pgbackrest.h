@@ -2,20 +2,20 @@
 #ifndef BACKUP_PGBACKREST_H
 #define BACKUP_PGBACKREST_H
 
-#include "agent/worker/store.h"
-#include "agent/worker/program.h"
+#include "agent/worker/store_call.h"
 
 #define REPOSITORY_HINT                                                                                             \
     "Check the network, and the repository's address and keys. To correct those, pass --repo and --repo-config to " \
     "\"pgregent backup setup\"."
 
-/* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline.
- * Without a code, a failure returns false. */
-bool pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
+/* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline. */
+void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
                     struct program *program, struct problem failure);
 
 /* The output of a command that only reads. The caller frees it. */
 char *pgbackrest_read(struct job *job, const struct repository *repository, const char *const *arguments);
+_Noreturn void pgbackrest_refuse_unreadable(struct job *job, const struct repository *repository,
+                                            const char *error);
 
 /* The hint that fits @error, which is from store_find_error(). */
 const char *pgbackrest_hint(const char *error, const char *otherwise);

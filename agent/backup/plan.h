@@ -1,4 +1,4 @@
-/* From an operator's target to the backup and the timeline that lead there. It changes nothing. */
+/* From an operator's target to the backup, the timeline and the record that lead there. It changes nothing. */
 #ifndef BACKUP_PLAN_H
 #define BACKUP_PLAN_H
 
@@ -14,16 +14,26 @@ struct plan {
     char value[TEXT_SIZE]; /* For PostgreSQL's recovery_target_*. */
     int64_t time_ms;
     uint64_t lsn;
-    int64_t until_ms; /* When the last segment that recovery can reach was archived. */
+    uint64_t end;     /* Of the WAL that recovery can reach. */
+    int64_t until_ms; /* When its last segment was archived. */
     const struct backup *backup;
 };
 
 /* Sets the kind, the value and the time or LSN from the argument "to", or refuses it. */
 void plan_read_target(struct job *job, struct plan *plan);
 
-/* Reads the arguments "to", and optionally "backup", "timeline" and "marked_ms", up to which the archive is known to be
- * complete. Refuses what cannot be restored, with the cause. */
+/* Reads the arguments "to", and optionally "backup", "timeline", "end_lsn" and "marked_ms", up to which the archive is
+ * known to be complete. Refuses what cannot be restored, with the cause. For the action "plan", which the operator waits
+ * for, it lists only both ends of a long stretch of WAL. */
 void plan_restore(struct job *job, struct plan *ret_plan);
+
+/* Reads the WAL at the target, and returns the parameter that stops recovery there, as NAME=VALUE. Without "=", the value is
+ * that of the plan. Refuses likewise. */
+char *plan_find_stop(struct job *job, struct plan *plan, char ret_setting[PHRASE_SIZE]);
+
+/* These fail the job, and tell the leader. The gap is at the plan's end. */
+_Noreturn void plan_refuse_gap(struct job *job, const struct plan *plan);
+_Noreturn void plan_refuse_damage(struct job *job, const struct plan *plan, uint64_t lsn, const char *detail);
 
 /* As arguments that give the same plan, with the backup's size and the system identifier. */
 json_t *plan_encode(const struct plan *plan);

@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "agent/backup/actions.h"
 #include "agent/backup/pgbackrest.h"
@@ -226,7 +225,7 @@ static void enter_database(const char *name)
 
 static void read_databases(struct job *job)
 {
-    const unsigned n_processes = (unsigned)sysconf(_SC_NPROCESSORS_ONLN);
+    const unsigned n_processes = store_count_processes(NULL);
     enter_database("postgres");
     /* Reading sets hint bits, which can write as much WAL as there is data. It must not wait for an archiver. */
     PQclear(ask(job, "ALTER SYSTEM SET archive_command = 'true'"));

@@ -2,33 +2,78 @@
 #ifndef BACKUP_SURVEY_H
 #define BACKUP_SURVEY_H
 
+#include <inttypes.h>
+
 #include "agent/worker/catalog.h"
 #include "agent/worker/store.h"
+#include "cluster/tenure.h"
 
 struct survey {
     struct repository repository;
     struct catalog catalog;
-    json_t *histories; /* pgBackRest's listing of the history files. */
-    uint32_t timeline; /* Whose history the catalog follows. */
+    json_t *top; /* pgBackRest's listing of the archive, without the contents of its directories. */
+    /* What the leader knows of it (cluster/repository.h). NULL: the cluster archives elsewhere. */
+    const json_t *own;
+    size_t n_tenures;
+    struct tenure *tenures; /* Oldest first. */
+    uint32_t present;       /* The timeline that the cluster has, or had last. */
+    uint32_t timeline;      /* Whose history the catalog follows. */
+    char *history;          /* The text of its history file. */
+    uint64_t final_lsn;     /* Where a restore has ended that timeline; 0: none has, or that is not known. */
+    json_t *damaged; /* The leader's damaged segments, except those that survey_verify() has found sound. */
+    uint64_t patience_ms; /* How long to wait for a repository that stops answering. */
 };
 
 /* Opens the job's repository, and reads the backups. A missing stanza is no error. */
 void survey_open(struct job *job, struct survey *ret_survey);
 
-/* Also reads the archive, and follows the cluster's timeline, or else the newest. Refuses if there is no stanza. */
+/* Also finds the archive's timelines, and follows the present one. Refuses if there is no stanza. */
 void survey_read_archive(struct job *job, struct survey *survey);
 void survey_follow(struct job *job, struct survey *survey, uint32_t timeline);
 
-/* A restore abandons the WAL after its target. So the timeline that held the cluster's data at @time_ms is the one that
- * the first later restore has replaced. */
-uint32_t survey_find_timeline_at(struct job *job, const struct survey *survey, int64_t time_ms);
-uint32_t survey_find_newest_timeline(const struct survey *survey);
+/* Lists the WAL from @from to @to of the history that it follows, and the end of that. */
+void survey_list(struct job *job, struct survey *survey, uint64_t from, uint64_t to);
 
 /* When the segment before @lsn was archived; 0 if it is missing. */
-int64_t survey_find_time(struct job *job, const struct survey *survey, uint64_t lsn);
+int64_t survey_find_time(struct job *job, struct survey *survey, uint64_t lsn);
 
-/* For the leader: {"backups": […], "from_ms": …, "until_ms": …, "gap": "FILE", "newest_timeline": …}. Reads the
- * repository anew. */
+/* After a failure of pgBackRest: true if the repository was away, and is back now. Fails the job if it stays away. */
+bool survey_await_return(struct job *job, const struct survey *survey);
+
+/* --- summary.c */
+
+/* Makes a gap of each segment from @from on that is known to be damaged, or that another server has archived. */
+void survey_verify(struct job *job, struct survey *survey, uint64_t from);
+/* Why @backup is only restored if the operator names it, or NULL. */
+const char *survey_find_flaw(const struct survey *survey, const struct backup *backup);
+
+/* For the leader: {"backups": […], "from_ms": …, "until_ms": …, "gap": "FILE", "newest_timeline": …, "end_lsn": …,
+ * "damaged": …}. Reads the repository anew. */
 json_t *survey_summarize(struct job *job);
+
+/* --- timelines.c */
+
+#define HISTORY_FILE(timeline) TEXT("%08" PRIX32 ".history", (timeline))
+
+/* Sets the tenures and the present timeline. */
+void timelines_read(const struct job *job, struct survey *survey);
+/* The last tenure of @timeline, or NULL. */
+const struct tenure *timelines_find(const struct survey *survey, uint32_t timeline);
+/* The text of its history file, which the caller frees. */
+char *timelines_read_history(struct job *job, const struct survey *survey, uint32_t timeline);
+/* The highest up to @limit of which the repository has any trace. */
+uint32_t timelines_find_newest(const struct survey *survey, uint32_t limit);
+/* Likewise, but not one that is recorded as another server's. */
+uint32_t timelines_find_newest_own(const struct survey *survey, uint32_t limit);
+/* The name of the file that records so. */
+const char *timelines_name_foreign(uint32_t timeline, char ret_name[TENURE_NAME_SIZE]);
+
+/* --- timeline_choice.c */
+
+/* The timeline whose history has the cluster's data of @time_ms; or of the present, if that is 0. */
+uint32_t timelines_choose(struct job *job, struct survey *survey, int64_t time_ms);
+
+/* The action "announce" (announce.c). */
+void timelines_announce(struct job *job);
 
 #endif

@@ -109,6 +109,14 @@ void task_begin(struct job *job, const char *slot, void (*clean)(struct job *job
     job->deadline_ms = INT64_MAX;
 }
 
+void task_reserve(struct job *job, const char *slot)
+{
+    take_slot(job, slot, json_count_at(job->arguments, "id"), false);
+    task.slot = slot;
+    task.state = json_pack("{s:O}", "id", json_object_get(job->arguments, "id"));
+    job_require(job, publish(job, "interrupted"), "write", STATE_PATH(job->config, slot));
+}
+
 void task_progress(struct job *job, const char *phase, int percent)
 {
     if (!json_text_is(task.state, "phase", phase) || clock_now_ms() - task.published_ms >= PUBLISH_EVERY_MS) {
@@ -173,8 +181,7 @@ json_t *task_describe_all(const struct agent_config *config)
     char id[REPOSITORY_ID_SIZE];
     json_t *tasks = json_object();
     if (!path_exists(TEXT("%s/" BACKUP_DIRECTORY, config->state_dir))) {
-        return json_pack("{s:b, s:o, s:o}", "has_slots", true, "tasks", tasks, "kept",
-                         aside_list_kept(config));
+        return json_pack("{s:i, s:o, s:o}", "format", 5, "tasks", tasks, "kept", aside_list_kept(config));
     }
     for (const char *const *slot = ARGUMENTS(ALL_SLOTS); *slot != NULL; slot++) {
         json_t *state = read_state(config, *slot);
@@ -189,7 +196,7 @@ json_t *task_describe_all(const struct agent_config *config)
         }
     }
     return json_pack(
-        "{s:b, s:o*, s:b, s:o*, s:o, s:o}", "has_slots", true, "bad_page",
+        "{s:i, s:o*, s:b, s:o*, s:o, s:o}", "format", 5, "bad_page",
         json_load_file(TEXT("%s/" BACKUP_BAD_PAGE, config->state_dir), 0, NULL), "is_outdated",
         store_is_outdated(config), "repository",
         json_printable(file_head(TEXT("%s/" BACKUP_ID_IN_USE, config->state_dir), id, sizeof id)), "tasks",

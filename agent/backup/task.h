@@ -12,6 +12,9 @@
  * already. @clean, unless NULL, removes what a task in this slot leaves, and runs before a failure is recorded. */
 void task_begin(struct job *job, const char *slot, void (*clean)(struct job *job));
 
+/* The same for work that precedes the task, so that task_clear() finds what it leaves. It does not answer. */
+void task_reserve(struct job *job, const char *slot);
+
 /* @percent is negative if it is unknown. */
 void task_progress(struct job *job, const char *phase, int percent);
 /* Publishes @result, which it takes over, while the task goes on. */

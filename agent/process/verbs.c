@@ -257,7 +257,9 @@ void worker_main(void)
     const struct verb *verb = find_verb(job.verb);
     bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
     /* These mostly find nothing to do. */
-    if ((settles || (verb != NULL && verb->access == IGNORES) || strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
+    const bool is_routine = json_text_is(job.arguments, "action", "announce");
+    if ((settles || is_routine || (verb != NULL && verb->access == IGNORES) ||
+         strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
         config.log_level == LOG_LEVEL_INFO) {
         log_configure(LOG_LEVEL_WARNING, config.log_format == AGENT_LOG_JSON);
     }
@@ -271,7 +273,9 @@ void worker_main(void)
     if (settles && !rollback_is_due(&job)) {
         job_finish(&job);
     }
-    log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    if (!is_routine) {
+        log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    }
     if (verb == NULL) { /* The agent's own requests, which have no epoch. */
         take_lock(&job, false);
         journal_recover(&job);

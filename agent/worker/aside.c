@@ -126,7 +126,7 @@ void aside_configure(struct job *job, const char *directory, const char *more)
 
 /* --- Removing */
 
-void aside_remove(struct job *job, const char *directory)
+void aside_stop(struct job *job, const char *directory)
 {
     struct postmaster postmaster;
     struct processes left;
@@ -140,6 +140,11 @@ void aside_remove(struct job *job, const char *directory)
         job_wait(job, LOOK_EVERY_MS, TEXT("the server in %s did not stop", directory));
     }
     (void)chmod(TEXT("%s/pg_tblspc", directory), 0700);
+}
+
+void aside_remove(struct job *job, const char *directory)
+{
+    aside_stop(job, directory);
     places_clear(job, directory);
     job_require(job, tree_remove(directory), "remove", directory);
 }
@@ -202,10 +207,15 @@ void aside_free_name(struct job *job, uint32_t epoch)
     }
 }
 
+char *aside_name_kept(struct job *job, uint32_t epoch, char ret_path[PATH_MAX])
+{
+    text_append(aside_make_directory(job, ret_path), PATH_MAX, KEPT_PREFIX "%u", epoch);
+    return ret_path;
+}
+
 bool aside_has_kept(struct job *job, uint32_t epoch)
 {
-    char directory[PATH_MAX];
-    return path_exists(TEXT("%s" KEPT_PREFIX "%u", aside_make_directory(job, directory), epoch));
+    return path_exists(aside_name_kept(job, epoch, (char[PATH_MAX]){0}));
 }
 
 void aside_keep_data(struct job *job, uint32_t epoch)
@@ -238,16 +248,20 @@ void aside_keep_data(struct job *job, uint32_t epoch)
     }
 }
 
-void aside_release_kept(struct job *job)
+void aside_release_kept(struct job *job, uint32_t epoch)
 {
+    char others[PATH_MAX] = "";
+    const char *list = TEXT("%s/" KEPT_LIST, job->config->state_dir);
     json_t *paths = aside_list_kept(job->config);
-    JSON_EACH (path, paths) {
-        if (strstr(json_string_value(path), KEPT_PREFIX) != NULL) {
-            aside_remove(job, json_string_value(path));
-            job_say(job, "deleted %s", json_string_value(path));
+    JSON_EACH (item, paths) {
+        const char *path = json_string_value(item);
+        if (epoch != 0 && !ends_with(path, TEXT(KEPT_PREFIX "%u", epoch))) {
+            text_append(others, sizeof others, "%s\n", path);
+        } else if (strstr(path, KEPT_PREFIX) != NULL && path_exists(path)) {
+            aside_remove(job, path);
+            job_say(job, "deleted %s", path);
         }
     }
     json_decref(paths);
-    job_require(job, tree_remove(TEXT("%s/" KEPT_LIST, job->config->state_dir)), "clean",
-                job->config->state_dir);
+    job_require(job, *others != '\0' ? file_replace(list, others, true) : tree_remove(list), "write", list);
 }

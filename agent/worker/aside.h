@@ -15,17 +15,20 @@ char *aside_make_directory(struct job *job, char ret_path[PATH_MAX]);
 /* Writes those configuration files into @directory, with @more at the end of postgresql.conf. */
 void aside_configure(struct job *job, const char *directory, const char *more);
 
-/* Stops the server in @directory, if there is one, and deletes it on all its disks. */
+/* Ends the server in @directory at once, if there is one. The second also deletes it on all its disks. */
+void aside_stop(struct job *job, const char *directory);
 void aside_remove(struct job *job, const char *directory);
 
 /* Stops the node's server and keeps its data, once for each @epoch. The node is left as after a discard (journal.h).
  * A server that is to be kept must have no leftovers of a clone. */
 void aside_keep_data(struct job *job, uint32_t epoch);
+char *aside_name_kept(struct job *job, uint32_t epoch, char ret_path[PATH_MAX]);
 bool aside_has_kept(struct job *job, uint32_t epoch);
 /* Renames what is kept for @epoch already, so that the node's present data can be kept too. */
 void aside_free_name(struct job *job, uint32_t epoch);
 
 json_t *aside_list_kept(const struct agent_config *config);
-void aside_release_kept(struct job *job);
+/* Deletes what is kept for @epoch; with 0, all. */
+void aside_release_kept(struct job *job, uint32_t epoch);
 
 #endif

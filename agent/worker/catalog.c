@@ -10,6 +10,8 @@
 #include "base/memory.h"
 #include "base/text.h"
 
+#define DIRECTORY_BYTES (UINT64_C(1) << 32)
+
 enum { DEFAULT_SEGMENT_BYTES = 16 << 20, SECONDS_MAX = INT32_MAX };
 enum {
     INFO_OK,
@@ -86,12 +88,11 @@ static bool read_backup(const struct catalog *catalog, const json_t *json, struc
 {
     const json_t *archive = json_object_get(json, "archive"), *info = json_object_get(json, "info");
     const char *label = json_text_at(json, "label");
-    *ret_backup =
-        (struct backup){.started_ms = read_time(json, "start"),
-                        .finished_ms = read_time(json, "stop") + 1000, /* It is rounded down. */
-                        .size_bytes = json_count_at(info, "size"),
-                        .stored_bytes = json_count_at(json_object_get(info, "repository"), "delta"),
-                        .has_bad_pages = json_is_true(json_object_get(json, "error"))};
+    *ret_backup = (struct backup){.started_ms = read_time(json, "start"),
+                                  .finished_ms = read_time(json, "stop") + 1000, /* It is rounded down. */
+                                  .size_bytes = json_count_at(info, "size"),
+                                  .stored_bytes = json_count_at(json_object_get(info, "repository"), "delta"),
+                                  .has_bad_pages = json_is_true(json_object_get(json, "error"))};
     (void)text_format(ret_backup->label, LABEL_SIZE, "%s", label);
     (void)text_format(ret_backup->type, sizeof ret_backup->type, "%s",
                       ends_with(label, "F")   ? "full"
@@ -143,55 +144,85 @@ static int compare(const void *left, const void *right)
                             : (a->timeline > b->timeline) - (a->timeline < b->timeline);
 }
 
-void catalog_read_segments(struct catalog *catalog, const char *listing)
+void catalog_read_directories(struct catalog *catalog, json_t *listing)
 {
-    free(catalog->segments);
-    catalog->segments = allocate(count_lines(listing) * sizeof(struct position));
-    catalog->n_segments = 0;
-    for (const char *line = listing; *line != '\0'; line += strspn(line, "\n")) {
-        const size_t length = strcspn(line, "\n");
-        const char *slash = memchr(line, '/', length);
-        /* pgBackRest renames a file when it is complete. */
-        const bool is_partial =
-            length > strlen(".tmp") && starts_with(line + length - strlen(".tmp"), ".tmp");
-        catalog->n_segments +=
-            slash != NULL && !is_partial &&
-            catalog_parse_segment(catalog, slash + 1, &catalog->segments[catalog->n_segments]);
-        line += length;
+    const char *name;
+    json_t *file;
+    free(catalog->directories);
+    catalog->directories = allocate((json_object_size(listing) + 1) * sizeof(struct directory));
+    catalog->n_directories = catalog->n_segments = 0;
+    json_object_foreach(listing, name, file)
+    {
+        catalog->n_directories +=
+            strlen(name) == 16 && catalog_parse_segment(catalog, PHRASE("%s00000000", name),
+                                                        &catalog->directories[catalog->n_directories].start);
     }
-    qsort(catalog->segments, catalog->n_segments, sizeof(struct position), compare);
+    qsort(catalog->directories, catalog->n_directories, sizeof(struct directory), compare);
+}
+
+void catalog_add_segments(struct catalog *catalog, json_t *listing)
+{
+    const char *name;
+    json_t *file;
+    struct segment *all = allocate((catalog->n_segments + json_object_size(listing) + 1) * sizeof *all);
+    for (size_t i = 0; i < catalog->n_segments; i++) {
+        all[i] = catalog->segments[i];
+    }
+    json_object_foreach(listing, name, file)
+    {
+        all[catalog->n_segments].archived_ms = (int64_t)(json_count_at(file, "time") & UINT32_MAX) * 1000;
+        catalog->n_segments +=
+            !ends_with(name, ".tmp") && /* pgBackRest renames a file when it is complete. */
+            catalog_parse_segment(catalog, name, &all[catalog->n_segments].start);
+    }
+    free(catalog->segments);
+    catalog->segments = all;
+    qsort(all, catalog->n_segments, sizeof *all, compare);
 }
 
 /* Each line has a former timeline, the LSN at which it ends, and a reason. */
+static bool read_line(const char **text, struct position *ret_end)
+{
+    char *rest, lsn[LSN_TEXT_SIZE];
+    const char *line = PHRASE("%.*s", (int)strcspn(*text, "\n"), *text);
+    *text += strcspn(*text, "\n");
+    *text += strspn(*text, "\n");
+    ret_end->timeline = (uint32_t)strtoul(line, &rest, 10);
+    return ret_end->timeline != 0 && sscanf(rest, "%19s", lsn) == 1 && lsn_parse(lsn, &ret_end->lsn);
+}
+
+/* A restore names the timeline that it was to follow as its parent, even if it has stopped before that one began. */
 void catalog_read_history(struct catalog *catalog, uint32_t timeline, const char *text)
 {
     uint64_t begin = 0;
     free(catalog->forks);
     catalog->forks = allocate((count_lines(text) + 1) * sizeof(struct position));
-    catalog->n_forks = 0;
-    for (const char *line = text; *line != '\0'; line += strspn(line, "\n")) {
-        char *rest, lsn[LSN_TEXT_SIZE];
-        const char *copy = PHRASE("%.*s", (int)strcspn(line, "\n"), line);
-        const uint32_t number = (uint32_t)strtoul(copy, &rest, 10);
-        uint64_t end;
-        if (number != 0 && sscanf(rest, "%19s", lsn) == 1 && lsn_parse(lsn, &end)) {
-            catalog->forks[catalog->n_forks++] = (struct position){number, begin};
-            begin = end;
+    catalog->n_forks = catalog->known_end = 0;
+    for (struct position end; *text != '\0';) {
+        if (read_line(&text, &end)) {
+            catalog->forks[catalog->n_forks++] = (struct position){end.timeline, begin};
+            begin = end.lsn;
         }
-        line += strcspn(line, "\n");
+        while (catalog->n_forks > 0 && catalog->forks[catalog->n_forks - 1].lsn > begin) {
+            catalog->n_forks--;
+        }
     }
     catalog->forks[catalog->n_forks++] = (struct position){timeline, begin};
 }
 
-bool history_is_of_restore(const char *text)
+struct position history_find_parent(const char *text)
 {
-    const char *reason = strrchr(text, '\t');
-    return reason != NULL && !starts_with(reason + 1, "no recovery target");
+    struct position last = {0};
+    for (struct position end; *text != '\0';) {
+        last = read_line(&text, &end) ? end : last;
+    }
+    return last;
 }
 
 void catalog_release(struct catalog *catalog)
 {
     free(catalog->backups);
+    free(catalog->directories);
     free(catalog->segments);
     free(catalog->forks);
     *catalog = (struct catalog){0};
@@ -218,6 +249,58 @@ char *catalog_name_segment(const struct catalog *catalog, uint64_t lsn, char ret
                        (uint32_t)((lsn & UINT32_MAX) / catalog->segment_bytes));
 }
 
+static uint64_t round_up(const struct catalog *catalog, uint64_t lsn)
+{
+    return lsn + (catalog->segment_bytes - lsn % catalog->segment_bytes) % catalog->segment_bytes;
+}
+
+/* Where the history leaves the files of @directory, if they have any of its WAL from @lsn on. Otherwise 0. */
+static uint64_t find_exit(const struct catalog *catalog, const struct directory *directory, uint64_t lsn)
+{
+    const uint64_t bytes = catalog->segment_bytes;
+    uint64_t exit = directory->start.lsn + DIRECTORY_BYTES;
+    for (const struct position *fork = catalog->forks + catalog->n_forks; fork-- > catalog->forks;) {
+        const uint64_t begin = fork->lsn - fork->lsn % bytes;
+        if (fork->timeline == directory->start.timeline) {
+            return exit > begin && exit > directory->start.lsn && exit > lsn ? exit : 0;
+        }
+        exit = begin < exit ? begin : exit;
+    }
+    return 0;
+}
+
+void catalog_want(struct catalog *catalog, uint64_t from, uint64_t to)
+{
+    for (struct directory *it = catalog->directories; it < catalog->directories + catalog->n_directories;
+         it++) {
+        if (it->state == DIRECTORY_SEEN && it->start.lsn <= to && find_exit(catalog, it, from) != 0) {
+            it->state = DIRECTORY_WANTED;
+        }
+    }
+}
+
+static struct segment *look_up(const struct catalog *catalog, uint64_t lsn)
+{
+    const struct position start = find_segment(catalog, lsn);
+    return catalog->n_segments == 0
+               ? NULL
+               : bsearch(&start, catalog->segments, catalog->n_segments, sizeof(struct segment), compare);
+}
+
+const struct segment *catalog_find_segment(const struct catalog *catalog, uint64_t lsn)
+{
+    return look_up(catalog, lsn);
+}
+
+/* The archive may have several files of one segment. */
+void catalog_shun(struct catalog *catalog, uint64_t lsn)
+{
+    for (struct segment *it; (it = look_up(catalog, lsn)) != NULL;) {
+        (void)memmove(it, it + 1, (size_t)(catalog->segments + --catalog->n_segments - it) * sizeof *it);
+    }
+    catalog->known_end = lsn >= catalog->known_end ? lsn + 1 : catalog->known_end;
+}
+
 bool catalog_is_in_history(const struct catalog *catalog, const struct backup *backup)
 {
     for (size_t i = 0; i < catalog->n_forks; i++) {
@@ -230,23 +313,38 @@ bool catalog_is_in_history(const struct catalog *catalog, const struct backup *b
 
 uint64_t catalog_find_end(const struct catalog *catalog)
 {
-    for (size_t i = catalog->n_segments; i > 0; i--) {
-        const struct position *segment = &catalog->segments[i - 1];
-        if (find_segment(catalog, segment->lsn).timeline == segment->timeline) {
-            return segment->lsn + catalog->segment_bytes;
+    uint64_t end = round_up(catalog, catalog->known_end);
+    for (size_t i = catalog->n_segments; i > 0 && catalog->segments[i - 1].start.lsn >= end; i--) {
+        const struct position *start = &catalog->segments[i - 1].start;
+        if (find_segment(catalog, start->lsn).timeline == start->timeline) {
+            end = start->lsn + catalog->segment_bytes;
         }
     }
-    return 0;
+    for (const struct directory *it = catalog->directories;
+         it < catalog->directories + catalog->n_directories; it++) {
+        const uint64_t exit = it->state != DIRECTORY_LISTED ? find_exit(catalog, it, end) : 0;
+        end = exit != 0 ? exit : end;
+    }
+    return end;
 }
 
 uint64_t catalog_find_missing(const struct catalog *catalog, uint64_t lsn)
 {
-    struct position segment = find_segment(catalog, lsn);
-    while (catalog->n_segments > 0 &&
-           bsearch(&segment, catalog->segments, catalog->n_segments, sizeof segment, compare) != NULL) {
-        segment = find_segment(catalog, segment.lsn + catalog->segment_bytes);
+    for (lsn -= lsn % catalog->segment_bytes;;) {
+        const struct position start = {find_segment(catalog, lsn).timeline, lsn - lsn % DIRECTORY_BYTES};
+        const struct directory *directory =
+            catalog->n_directories == 0
+                ? NULL
+                : bsearch(&start, catalog->directories, catalog->n_directories, sizeof *directory, compare);
+        const uint64_t next = directory != NULL && directory->state != DIRECTORY_LISTED
+                                  ? find_exit(catalog, directory, lsn)
+                              : look_up(catalog, lsn) != NULL ? lsn + catalog->segment_bytes
+                                                              : 0;
+        if (next == 0) {
+            return lsn;
+        }
+        lsn = next;
     }
-    return segment.lsn;
 }
 
 bool catalog_is_usable(const struct catalog *catalog, const struct backup *backup)

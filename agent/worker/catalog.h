@@ -17,36 +17,58 @@ struct backup {
     bool has_bad_pages;    /* pgBackRest has copied a page whose checksum is wrong. */
 };
 
+struct segment {
+    struct position start;
+    int64_t archived_ms; /* By the file's time, which a copy of the repository changes. */
+};
+
+/* pgBackRest has one for each 4 GB of a timeline. An archive may have thousands, so one that is not listed counts as
+ * complete. */
+struct directory {
+    struct position start;
+    enum { DIRECTORY_SEEN, DIRECTORY_WANTED, DIRECTORY_LISTED } state;
+};
+
 /* All zeroes is a repository without the stanza. */
 struct catalog {
     uint64_t system_identifier;
     unsigned version;    /* Of PostgreSQL. */
     char archive_id[24]; /* "18-1": the directory of its WAL. */
     uint64_t segment_bytes;
-    size_t n_backups, n_segments, n_forks;
-    struct backup *backups;    /* Oldest first. */
-    struct position *segments; /* Their starts, sorted. */
-    struct position *forks;    /* One history: where each of its timelines begins, oldest first. */
+    size_t n_backups, n_directories, n_segments, n_forks;
+    struct backup *backups;        /* Oldest first. */
+    struct directory *directories; /* Sorted. */
+    struct segment *segments;      /* Of the listed directories, sorted. */
+    struct position *forks;        /* One history: where each of its timelines begins, oldest first. */
+    uint64_t known_end;            /* Its WAL is known to reach so far, whatever the archive has. */
 };
 
 /* From `pgbackrest info --output=json`. False: that reports an error, or is something else. */
 bool catalog_read_info(const json_t *info, struct catalog *ret_catalog);
-/* From a listing of the archive, with a path on each line. */
-void catalog_read_segments(struct catalog *catalog, const char *listing);
+/* From `pgbackrest repo-ls --output=json`: of the archive, and of any of its directories. The second adds to them. */
+void catalog_read_directories(struct catalog *catalog, json_t *listing);
+void catalog_add_segments(struct catalog *catalog, json_t *listing);
 /* Chooses the history that the functions below go by: that of @timeline, whose history file has @text. */
 void catalog_read_history(struct catalog *catalog, uint32_t timeline, const char *text);
 void catalog_release(struct catalog *catalog);
 
-/* Did the timeline with this history file begin at a recovery target, and not at the end of the WAL? */
-bool history_is_of_restore(const char *text);
+/* The last line of a history file: the parent timeline, and where it ends. All zeroes: there is none. */
+struct position history_find_parent(const char *text);
 
 /* The start of the segment in a file's @name. False: it is no segment. */
 bool catalog_parse_segment(const struct catalog *catalog, const char *name, struct position *ret_start);
 /* The file that recovery reads at @lsn. */
 char *catalog_name_segment(const struct catalog *catalog, uint64_t lsn, char ret_name[WAL_FILE_SIZE]);
 
+/* Marks the directories with the WAL from @from to @to as wanted. */
+void catalog_want(struct catalog *catalog, uint64_t from, uint64_t to);
+/* NULL: it is missing, or its directory is not listed. */
+const struct segment *catalog_find_segment(const struct catalog *catalog, uint64_t lsn);
+/* The segment at @lsn cannot be used, so it is a gap from now on. Its directory must be listed. */
+void catalog_shun(struct catalog *catalog, uint64_t lsn);
+
 bool catalog_is_in_history(const struct catalog *catalog, const struct backup *backup);
-/* The end of the last archived segment; 0: there is none. */
+/* The end of the last segment that is archived or known; 0: there is none. */
 uint64_t catalog_find_end(const struct catalog *catalog);
 /* The start of the first segment from @lsn on that the archive lacks. It is the end, unless there is a gap. */
 uint64_t catalog_find_missing(const struct catalog *catalog, uint64_t lsn);

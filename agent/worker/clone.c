@@ -22,6 +22,7 @@
 #include "agent/worker/journal.h"
 #include "agent/worker/node.h"
 #include "agent/worker/places.h"
+#include "agent/worker/prepared.h"
 #include "agent/worker/server.h"
 #include "agent/worker/source.h"
 #include "agent/worker/standby_copy.h"
@@ -462,6 +463,22 @@ static enum way make_copy(struct job *job, struct primary *primary, bool uses_st
     return way;
 }
 
+/* The copy that the node has made for a restore of the cluster is as good as a clone. */
+static void adopt_prepared(struct job *job, struct primary *primary)
+{
+    char directory[PATH_MAX];
+    const char *new = TEXT("%s/new", job->work);
+    if (!prepared_is_usable(job, primary, directory)) {
+        return;
+    }
+    begin_copy(job);
+    prepared_move(job, directory, new);
+    if (renew_rules(job, primary, new, COPY_COMPLETE) == COPY_COMPLETE) {
+        set_mark(job, "copied");
+    }
+    job_step(job, "clone.adopted");
+}
+
 /* Lets the next request have the copy. It is removed once the node has been repaired otherwise, or the primary lacks the WAL
  * that follows it and there is no archive. */
 static _Noreturn void offer_copy(struct job *job, struct primary *primary)
@@ -627,6 +644,7 @@ void verb_reclone(struct job *job)
                 clone_remove_leftovers(job);
             }
             aside_keep_data(job, restored_epoch);
+            adopt_prepared(job, &primary);
         }
         discard_before_stop(job, &primary);
         enum way way = WAY_PRIMARY;

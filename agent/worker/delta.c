@@ -1,14 +1,12 @@
-#define _GNU_SOURCE /* memfd_create(), sched_getaffinity() */
 #include "agent/worker/delta.h"
 
 #include <inttypes.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include "agent/postmaster.h"
+#include "agent/worker/listing.h"
 #include "agent/worker/node.h"
 #include "agent/worker/places.h"
 #include "agent/worker/store.h"
@@ -16,126 +14,55 @@
 #include "agent/worker/wal_archive.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
-#include "base/memory.h"
 
-enum { SILENCE_MS = 120000, PROCESSES_MOST = 16, ATTEMPTS = 2, PUBLISH_EVERY_MS = 500 };
+enum { ATTEMPTS = 2, PUBLISH_EVERY_MS = 500 };
 
 #define REJECT(delta, ...) (text_format((delta)->obstacle, sizeof(delta)->obstacle, __VA_ARGS__), false)
 
-static json_t *read_definition(const struct job *job)
+/* The one of archive_command. A worker serves one request, so it is read once. */
+static const struct repository *find_repository(const struct job *job)
 {
+    static struct repository repository;
     char id[REPOSITORY_ID_SIZE];
-    return store_read_definition(
-        job->config, file_head(TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir), id, sizeof id));
-}
-
-/* After a failure, program->output has only the cause. pgBackRest would end with the terminal of `join`. */
-static int run(struct job *job, const struct delta *delta, const char *const *arguments,
-               struct program *program)
-{
-    struct names all = {0};
-    char error[PHRASE_SIZE];
-    options_add(&all, ARGUMENTS("setsid", "pgbackrest",
-                                TEXT("--config=%s/" PGBACKREST_CONFIG, job->config->state_dir),
-                                TEXT("--stanza=%s", delta->stanza), "--no-log-timestamp"));
-    options_add(&all, arguments);
-    program->arguments = (const char *const *)all.list;
-    program->has_no_deadline = true;
-    const int status = program_run(job, program);
-    program->arguments = NULL;
-    names_release(&all);
-    if (status != 0) {
-        json_t *definition = read_definition(job);
-        (void)store_find_error(definition, strstr(program->output, "ERROR: [") != NULL ? program->output : "",
-                               error);
-        json_decref(definition);
-        (void)text_format(program->output, sizeof program->output, "%s",
-                          *error != '\0' ? error : "pgBackRest did not finish");
+    const char *state_dir = job->config->state_dir;
+    if (repository.definition == NULL) {
+        repository.definition = store_read_definition(
+            job->config, file_head(TEXT("%s/" BACKUP_ID_IN_USE, state_dir), id, sizeof id));
+        repository.stanza = json_text_at(repository.definition, "stanza");
+        (void)text_format(repository.config, sizeof repository.config, "%s/" PGBACKREST_CONFIG, state_dir);
     }
-    return status;
+    return &repository;
 }
 
 /* --- The plan */
 
-/* The archive may have millions of segments, so each that is needed gets one bit. */
-struct search {
-    struct catalog catalog;
-    uint64_t first, n; /* Numbers of segments. */
-    unsigned char *found;
-    uint64_t heard_ms;
-};
-
-static bool is_silent(struct job *job, void *data)
-{
-    (void)job;
-    return clock_now_ms() - ((const struct search *)data)->heard_ms > SILENCE_MS;
-}
-
 /* NULL: see the obstacle. The caller frees it. */
 static char *read_info(struct job *job, struct delta *delta, const char *option)
 {
-    struct program program = {.output_fd = memfd_create("pgbackrest", MFD_CLOEXEC),
-                              .data = &(struct search){.heard_ms = clock_now_ms()},
-                              .should_stop = is_silent};
-    job_require(job, program.output_fd > 0, "start", "pgbackrest");
-    const int status = run(
-        job, delta,
-        ARGUMENTS("info", option, "--io-timeout=10", "--log-level-console=off", "--log-level-stderr=error"),
-        &program);
-    char *text = status == 0 ? file_load(TEXT("/proc/self/fd/%d", program.output_fd)) : NULL;
-    (void)close(program.output_fd);
+    char error[PHRASE_SIZE];
+    char *text = pgbackrest_try_to_read(job, find_repository(job), ARGUMENTS("info", option), error);
     if (text == NULL) {
-        (void)REJECT(delta, "cannot read the repository: %s", program.output);
+        (void)REJECT(delta, "cannot read the repository: %s", error);
     }
     return text;
 }
 
-/* "0000000100000000/000000010000000000000003-CHECKSUM.zst" */
-static bool on_archived(struct job *job, void *data, const char *line)
-{
-    struct search *search = data;
-    struct position start;
-    char name[WAL_FILE_SIZE];
-    const char *file = text_after(line, "/");
-    (void)job;
-    search->heard_ms = clock_now_ms();
-    if (!catalog_parse_segment(&search->catalog, file, &start)) {
-        return false;
-    }
-    const uint64_t index = start.lsn / search->catalog.segment_bytes - search->first;
-    if (index < search->n && !ends_with(file, ".tmp") &&
-        starts_with(file, catalog_name_segment(&search->catalog, start.lsn, name))) {
-        search->found[index / 8] |= (unsigned char)(1U << index % 8);
-    }
-    return true;
-}
-
 /* The archive must have all WAL from the backup's start to where the primary still has it. */
-static bool check_wal(const struct supply *supply, struct delta *delta, struct search *search,
+static bool check_wal(const struct supply *supply, struct delta *delta, struct catalog *catalog,
                       const struct backup *backup)
 {
-    const uint64_t bytes = search->catalog.segment_bytes;
-    char name[SEGMENT_NAME_SIZE];
-    struct program program = {.data = search, .on_line = on_archived, .should_stop = is_silent};
-    uint64_t index = 0;
-    search->first = backup->first.lsn / bytes;
-    search->n = supply->primary->position.lsn / bytes - search->first;
-    search->found = allocate(search->n / 8 + 1);
-    search->heard_ms = clock_now_ms();
-    const int status =
-        run(supply->job, delta,
-            ARGUMENTS("repo-ls", TEXT("archive/%s/%s", delta->stanza, search->catalog.archive_id),
-                      "--recurse", "--io-timeout=10"),
-            &program);
-    while ((search->found[index / 8] >> index % 8 & 1) != 0) {
-        index++;
-    }
-    free(search->found);
-    const uint64_t missing = (search->first + index) * bytes;
-    return status != 0 ? REJECT(delta, "cannot read the archive: %s", program.output)
-                       : supply_primary_has(supply, missing) ||
-                             REJECT(delta, "the archive lacks %s, which follows the backup %s",
-                                    supply_name(supply, missing, name), delta->label);
+    char name[SEGMENT_NAME_SIZE], error[PHRASE_SIZE];
+    const uint64_t last = supply_segment_start(supply, supply->primary->position.lsn);
+    json_t *top = listing_open(supply->job, find_repository(supply->job), catalog, error);
+    catalog_want(catalog, backup->first.lsn, last);
+    const bool is_listed =
+        top != NULL && listing_read(supply->job, find_repository(supply->job), catalog, error);
+    const uint64_t missing = catalog_find_missing(catalog, backup->first.lsn);
+    json_decref(top);
+    return !is_listed ? REJECT(delta, "cannot read the archive: %s", error)
+                      : supply_primary_has(supply, missing < last ? missing : last) ||
+                            REJECT(delta, "the archive lacks %s, which follows the backup %s",
+                                   supply_name(supply, missing, name), delta->label);
 }
 
 /* Replay would put a later tablespace where the primary has it, and a dropped one may have no disk here any more. The
@@ -168,18 +95,17 @@ static bool check_tablespaces(struct job *job, struct primary *primary, struct d
 /* A host that joins keeps the backup's epoch (copy_find_flaw()), which a promotion has ended. After a restore of the
  * cluster, no stamp from an earlier timeline counts (R10). */
 static bool choose_backup(struct job *job, struct primary *primary, struct delta *delta,
-                          struct search *search)
+                          struct catalog *catalog)
 {
-    const struct supply supply = {job, primary, {.segment_bytes = search->catalog.segment_bytes}};
+    const struct supply supply = {job, primary, {.segment_bytes = catalog->segment_bytes}};
     const struct backup *backup = NULL;
     const bool needs_last_timeline = job->is_joining || json_count_at(job->arguments, "restored_epoch") != 0;
     primary_identify(job, primary);
-    catalog_read_history(&search->catalog, primary->position.timeline, supply_lineage(&supply).history);
-    for (const struct backup *it = search->catalog.backups;
-         it < search->catalog.backups + search->catalog.n_backups; it++) {
-        if (search->catalog.system_identifier == primary->system_identifier &&
-            search->catalog.version == job->version && catalog_is_in_history(&search->catalog, it) &&
-            it->first.lsn < primary->position.lsn &&
+    catalog_read_history(catalog, primary->position.timeline, supply_lineage(&supply).history);
+    for (const struct backup *it = catalog->backups; it < catalog->backups + catalog->n_backups; it++) {
+        if (catalog->system_identifier == primary->system_identifier && catalog->version == job->version &&
+            catalog_is_in_history(catalog, it) && it->first.lsn < primary->position.lsn &&
+            !it->has_bad_pages &&
             (!needs_last_timeline || it->first.timeline == primary->position.timeline)) {
             backup = it;
         }
@@ -191,23 +117,15 @@ static bool choose_backup(struct job *job, struct primary *primary, struct delta
     (void)memcpy(delta->label, backup->label, LABEL_SIZE);
     delta->estimate.data_bytes = backup->size_bytes;
     delta->estimate.backup_wal_bytes = primary->position.lsn - backup->first.lsn;
-    return check_wal(&supply, delta, search, backup) && check_tablespaces(job, primary, delta);
+    return check_wal(&supply, delta, catalog, backup) && check_tablespaces(job, primary, delta);
 }
 
 bool delta_plan(struct job *job, struct primary *primary, struct delta *ret_delta)
 {
-    struct search search = {0};
-    cpu_set_t processors;
-    json_t *definition = read_definition(job);
-    const unsigned long own =
-        strtoul(json_text_at(json_object_get(definition, "options"), "process-max"), NULL, 10);
-    const int n =
-        sched_getaffinity(0, sizeof processors, &processors) == 0 ? CPU_COUNT(&processors) : PROCESSES_MOST;
-    *ret_delta = (struct delta){.estimate.processes = own > 1              ? (unsigned)own
-                                                      : n < PROCESSES_MOST ? (unsigned)n
-                                                                           : PROCESSES_MOST};
+    struct catalog catalog = {0};
+    const json_t *definition = find_repository(job)->definition;
+    *ret_delta = (struct delta){.estimate.processes = store_count_processes(definition)};
     (void)text_format(ret_delta->stanza, sizeof ret_delta->stanza, "%s", json_text_at(definition, "stanza"));
-    json_decref(definition);
     if (*ret_delta->stanza == '\0') {
         return false;
     }
@@ -218,9 +136,9 @@ bool delta_plan(struct job *job, struct primary *primary, struct delta *ret_delt
     json_t *info = text != NULL ? json_loads(text, 0, NULL) : NULL;
     const bool is_planned =
         text != NULL &&
-        (catalog_read_info(info, &search.catalog) || REJECT(ret_delta, "cannot read the repository")) &&
-        choose_backup(job, primary, ret_delta, &search);
-    catalog_release(&search.catalog);
+        (catalog_read_info(info, &catalog) || REJECT(ret_delta, "cannot read the repository")) &&
+        choose_backup(job, primary, ret_delta, &catalog);
+    catalog_release(&catalog);
     json_decref(info);
     free(text);
     return is_planned;
@@ -332,7 +250,9 @@ enum copy_outcome delta_restore(struct job *job, struct copy *copy, const struct
     for (unsigned i = 0; i < ATTEMPTS && !is_explained; i++) {
         job_progress(job, "restoring", 0, copy->total_bytes);
         is_explained = copy_conclude(
-            job, copy, run(job, delta, (const char *const *)arguments.list, &program), &program);
+            job, copy,
+            pgbackrest_try(job, find_repository(job), (const char *const *)arguments.list, &program),
+            &program);
     }
     names_release(&arguments);
     if (copy->is_short) {

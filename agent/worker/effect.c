@@ -150,14 +150,27 @@ static long ask_primary(PGconn *connection, const char *name, uint64_t deadline_
     return value;
 }
 
+static const char *const limits[][2] = {{"max_connections", "max_connections setting:"},
+                                        {"max_worker_processes", "max_worker_processes setting:"},
+                                        {"max_wal_senders", "max_wal_senders setting:"},
+                                        {"max_prepared_transactions", "max_prepared_xacts setting:"},
+                                        {"max_locks_per_transaction", "max_locks_per_xact setting:"}};
+
+bool effect_limits_admit(struct job *job, const char *directory)
+{
+    struct program control = {.arguments = ARGUMENTS(TEXT("%s/pg_controldata", job->bin), directory)},
+                   program;
+    bool admits = program_run(job, &control) == 0;
+    for (size_t i = 0; admits && i < sizeof limits / sizeof limits[0]; i++) {
+        const char *value = server_show(job, limits[i][0], &program);
+        admits = value != NULL && strtoull(value, NULL, 10) >= number_after(control.output, limits[i][1]);
+    }
+    return admits;
+}
+
 /* pg_control has what the standby has replayed. The primary may have been restarted with more since. */
 json_t *effect_find_low_limits(struct job *job, const char *const *options)
 {
-    static const char *const limits[][2] = {{"max_connections", "max_connections setting:"},
-                                            {"max_worker_processes", "max_worker_processes setting:"},
-                                            {"max_wal_senders", "max_wal_senders setting:"},
-                                            {"max_prepared_transactions", "max_prepared_xacts setting:"},
-                                            {"max_locks_per_transaction", "max_locks_per_xact setting:"}};
     json_t *low = json_object();
     struct program control = {.arguments = ARGUMENTS(TEXT("%s/pg_controldata", job->bin), job->data)},
                    program;

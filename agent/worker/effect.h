@@ -19,6 +19,8 @@ json_t *effect_list_pending(const json_t *changes);
 
 /* For a standby, the limits such as max_connections that @options put below its primary's, with the primary's values. */
 json_t *effect_find_low_limits(struct job *job, const char *const *options);
+/* Could the node's configuration start the files in @directory as a standby? */
+bool effect_limits_admit(struct job *job, const char *directory);
 
 /* A value of `postgres -C` as SHOW would print it. @unit is that of pg_settings. */
 char *effect_format_value(const char *value, const char *unit, char ret_text[PHRASE_SIZE]);

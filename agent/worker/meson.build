@@ -5,6 +5,7 @@ agent_worker_sources = files('admit.c', 'aside.c', 'before_stop.c', 'clients.c',
   'forecast.c',
   'own_files.c', 'places.c', 'planned_stop.c', 'primary.c', 'program.c', 'proof.c', 'relations.c', 'rewind.c',
   'rollback.c', 'show.c', 'shutdown.c', 'snapshot.c', 'source.c', 'staging.c', 'standby_copy.c', 'startup.c', 'tail.c',
-  'catalog.c', 'choice.c', 'delta.c', 'pusher.c', 'room.c', 'store.c', 'supply.c',
+  'catalog.c', 'choice.c', 'delta.c', 'listing.c', 'prepared.c', 'pusher.c', 'room.c', 'store.c',
+  'store_call.c', 'supply.c',
   'target.c', 'unblock.c', 'unit.c', 'unrecovered.c', 'wal.c', 'waldump.c',
   'wal_archive.c', 'wal_reader.c')

@@ -123,15 +123,19 @@ char *places_name(struct job *job, const char *link, const char *location, char 
 
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX])
 {
+    places_record(job, places_name(job, link, location, ret_place));
+    return ret_place;
+}
+
+void places_record(struct job *job, const char *place)
+{
     const char *list = TEXT("%s/places", job->work);
-    (void)places_name(job, link, location, ret_place);
     FILE *file = fopen(list, "ae");
-    bool is_written = file != NULL && fprintf(file, "%s\n", ret_place) > 0;
+    bool is_written = file != NULL && fprintf(file, "%s\n", place) > 0;
     if (file != NULL) {
         is_written &= fclose(file) == 0;
     }
     job_require(job, is_written && path_sync(list) && path_sync(job->work), "write", list);
-    return ret_place;
 }
 
 uint64_t places_count_free_bytes(const char *directory, struct names *devices)

@@ -28,8 +28,9 @@ char *places_find_disk(char *place);
 /* Records a new directory, not yet created, where the node's @link leads. If the node has no such link, it is in
  * @location, where the primary has it. */
 char *places_choose(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
-/* The same without recording it. */
+/* Its two steps. */
 char *places_name(struct job *job, const char *link, const char *location, char ret_place[PATH_MAX]);
+void places_record(struct job *job, const char *place);
 
 /* The bytes available on the disk of @directory, which joins the @devices. 0 if it is among them already. */
 uint64_t places_count_free_bytes(const char *directory, struct names *devices);

@@ -144,8 +144,12 @@ static bool has_marker(pid_t pid, const void *marker)
 
 void program_end_leftovers(struct job *job)
 {
+    program_end_marked(job, TEXT(MARKER "=%s", job->config->state_dir));
+}
+
+void program_end_marked(struct job *job, const char *marker)
+{
     struct processes found;
-    const char *marker = TEXT(MARKER "=%s", job->config->state_dir);
     for (unsigned round = 0; processes_find(has_marker, marker, &found) > 0; round++) {
         for (size_t i = 0; i < found.n; i++) {
             (void)kill(found.pids[i], SIGKILL);

@@ -28,6 +28,8 @@ int program_run(struct job *job, struct program *program);
 /* Kills the programs that a worker has left behind, with their children: pg_basebackup has one that streams WAL
  * for ever. Only for the holder of the lock. */
 void program_end_leftovers(struct job *job);
+/* The same for the processes that have "NAME=VALUE" in their environment. */
+void program_end_marked(struct job *job, const char *marker);
 
 /* What follows the first @label in a program's output or a file of /proc: "" or 0 if there is none. */
 const char *text_after(const char *text, const char *label);

@@ -2,11 +2,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/backup/wal_scan.h"
 #include "agent/worker/catalog.h"
 #include "agent/worker/store.h"
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"
+#include "cluster/tenure.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Ends *@rest at @separator, and returns what was before it. */
@@ -88,19 +90,56 @@ void fuzz_catalog(const uint8_t *bytes, size_t length)
 {
     char *text = strndup((const char *)bytes, length), *history = text;
     json_t *info = json_loads(take(&history, "|"), 0, NULL);
-    const char *listing = take(&history, "|");
+    char *paths = take(&history, "|");
+    json_t *top = json_object(), *files = json_object();
     const uint32_t timeline = (uint32_t)strtoul(take(&history, "|"), NULL, 10);
     struct catalog catalog;
-    (void)history_is_of_restore(history);
+    struct tenure tenure;
+    (void)history_find_parent(history);
+    while (*paths != '\0') {
+        char *file = take(&paths, "\n"), name[TENURE_NAME_SIZE];
+        const char *directory = take(&file, "/");
+        assert(!tenure_parse(directory, &tenure) || strcmp(tenure_format(&tenure, name), directory) == 0);
+        (void)json_object_set_new_nocheck(top, directory, json_object());
+        (void)json_object_set_new_nocheck(files, file, json_object());
+    }
     if (catalog_read_info(info, &catalog)) {
-        catalog_read_segments(&catalog, listing);
+        catalog_read_directories(&catalog, top);
+        catalog_add_segments(&catalog, files);
         catalog_read_history(&catalog, timeline, history);
+        for (size_t i = 0; i < catalog.n_directories; i++) {
+            catalog.directories[i].state = i % 3 == 2 ? DIRECTORY_SEEN : DIRECTORY_LISTED;
+        }
         assert(catalog_find_end(&catalog) % catalog.segment_bytes == 0);
         for (size_t i = 0; i < catalog.n_backups; i++) {
             check_backup(&catalog, &catalog.backups[i]);
         }
     }
     catalog_release(&catalog);
+    json_decref(top);
+    json_decref(files);
     json_decref(info);
     free(text);
+}
+
+static bool check_record(void *data, const struct wal_record *record)
+{
+    char location[WAL_HEAD_BYTES];
+    unsigned char changed[WAL_HEAD_BYTES];
+    assert(record->lsn >= *(uint64_t *)data && record->end >= record->lsn + record->length);
+    *(uint64_t *)data = record->end;
+    assert(wal_record_unplace(record, location, changed) == 0 || strlen(location) < record->length);
+    return true;
+}
+
+/* The input is the start of a segment of two pages. */
+void fuzz_wal_scan(const uint8_t *bytes, size_t length)
+{
+    unsigned char segment[16384] = {0};
+    uint64_t start, end = 0;
+    struct wal_scan scan = {.segment_bytes = sizeof segment, .on_record = check_record, .data = &end};
+    (void)memcpy(segment, bytes, length < sizeof segment ? length : sizeof segment);
+    (void)memcpy(&start, segment + 8, sizeof start);
+    (void)wal_scan_feed(&scan, segment, (uint32_t)start / sizeof segment * sizeof segment);
+    assert(wal_scan_fingerprint(segment, sizeof segment, start) != 0);
 }

@@ -40,6 +40,7 @@ void fuzz_repository(const uint8_t *bytes, size_t length);
 void fuzz_pgbackrest(const uint8_t *bytes, size_t length);
 /* Separated by "|": pgBackRest's info, its listing of the archive, a timeline, and its history file. */
 void fuzz_catalog(const uint8_t *bytes, size_t length);
+void fuzz_wal_scan(const uint8_t *bytes, size_t length);
 void fuzz_probe(const uint8_t *bytes,
                 size_t length); /* What a server answers to a probe, as COPY writes it. */
 void fuzz_answers(const uint8_t *bytes,

@@ -36,6 +36,7 @@ static const struct target {
     {"repository", fuzz_repository, NULL},
     {"pgbackrest", fuzz_pgbackrest, NULL},
     {"catalog", fuzz_catalog, NULL},
+    {"wal-scan", fuzz_wal_scan, NULL},
     {"drift", fuzz_drift, NULL},
     {"timestamp", fuzz_timestamp, NULL},
     {"wal-tail", fuzz_wal_tail, NULL},

@@ -16,16 +16,19 @@
  *     proven       {time_ms, target_ms, backup, node, restored, is_withdrawn}: the last success, which may have ended
  *     damaged      {backups, segments} that are known to be unreadable; damage_serial: when the last was added
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
+ *     timelines    names of tenures (cluster/tenure.h); timelines_of: their system identifier; timeline_epoch: of the last
+ *     damage_of    the id of the last restore whose damage it has noted
  *
  * RESTORE_MEMO:
  *
  *     serial, id   the second is that of the copy's task; first_id: that of its first copy, which the API shows
  *     state        copying ─► ready ─► stopping ─► installing ─► promoting ─► finished; or failed; or undoing
  *     is_under_way, is_replacing   follow from that, for runner/conflicts.c
- *     operator, time_ms, node, beside, confirmed, repository, source, shown
+ *     operator, time_ms, node, beside, in_place, staging, confirmed, repository, source, shown
+ *     followers    the other nodes that make a copy; ready_ms: since when they are waited for
  *     plan         of the agent (agent/backup/plan.h); copy: the result of its task; problem: why it failed
  *     epoch        the record's, when the copy began and then when the cluster was stopped
- *     former_timeline   the one that the cluster has left, if the backup is its own
+ *     former_timeline   the one that the cluster has left, if the backup is its own; former_end: where its commits end
  *     marked_ms    up to when the archive was complete at the start */
 #ifndef BACKUPS_INTERNAL_H
 #define BACKUPS_INTERNAL_H
@@ -62,14 +65,26 @@ struct lane {
 
 struct backups {
     const struct reconciler_host *host;
-    struct runner restore, upkeep, order;
+    struct runner restore, followers, timelines, upkeep, order;
     struct lane lanes[LANE_NR];
     bool is_asking; /* The restore itself is making a request. */
+
+    bool has_met_gap; /* A restore was refused for one, so a survey is due. */
+
+    struct {
+        uint64_t hash, due_ms;
+    } announced; /* timelines.c */
+
+    struct {
+        uint64_t due_ms, surrendered; /* The id of the restore for which the node has given up its data. */
+        unsigned attempts;
+    } copies[NODES_MAX]; /* followers.c */
 
     /* upkeep.c */
     uint32_t upkept; /* The node of its job. */
     struct {
         uint64_t due_ms, recheck_ms;
+        uint64_t salvaged;           /* A hash of the kept data whose WAL it has archived. */
         struct kept_problem problem; /* Why it does not use the repository. */
     } nodes[NODES_MAX];
 
@@ -91,6 +106,12 @@ static inline bool json_flag_at(const json_t *object, const char *key)
     return json_is_true(json_object_get(object, key));
 }
 
+/* Does the agent that has @said this know all that cluster/repository.h describes? One of 0.4.0 names no format. */
+static inline bool agent_is_current(const json_t *said)
+{
+    return json_count_at(said, "format") >= 5;
+}
+
 static inline int64_t json_time_at(const json_t *object, const char *key)
 {
     return (int64_t)json_count_at(object, key);
@@ -107,11 +128,14 @@ const char *backups_node_name(const struct core *core, uint32_t node);
 /* The member "backup" of the agent's status. NULL: the agent does not answer, or is too old. */
 const json_t *backups_ask_agent(const struct backups *backups, const struct core *core, uint32_t node);
 nodeset backups_find_agents(const struct backups *backups, const struct core *core);
+/* Those that use the repository of @memo. */
+nodeset backups_find_users(const struct backups *backups, const struct core *core, const json_t *memo);
 /* The task @id in @slot there, or NULL. */
 const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
                                 const char *slot, uint64_t id);
 /* The servers still archive to a repository, but its schedule is gone, as after `forget` or with new controllers. */
 bool backups_are_orphaned(const struct backups *backups, const struct core *core);
+bool backups_is_own_repository(const struct backups *backups, const struct core *core, const json_t *shown);
 /* Gives the order the cluster's "repository" and "source", unless it has its own. False: there is none. */
 bool backups_name_repository(struct backups *backups, const struct core *core);
 /* Has the agent of @node tried in vain to use the cluster's repository? @ret_why then says so. */
@@ -154,6 +178,7 @@ void schedule_note_catalog(json_t *next, const json_t *result, uint64_t id);
 /* --- The runners */
 
 extern const struct operation tasks_operation, restore_operation, upkeep_operation;
+extern const struct operation followers_operation, timelines_operation;
 
 /* Asks for a task of @kind in @memo, which is about to be stored. */
 void schedule_want(json_t *memo, const char *kind);
@@ -162,6 +187,22 @@ json_t *schedule_adopt(const json_t *memo, const json_t *holder, const struct co
 
 /* Stores @memo, which it takes over, with that @state. */
 void restore_save(struct job *job, json_t *memo, const char *state);
+
+/* Does BACKUPS_MEMO have the cluster's present timeline? */
+bool timelines_are_noted(const struct core *core, const json_t *memo);
+
+/* --- followers.c. @memo is RESTORE_MEMO. */
+
+nodeset followers_find(const struct core *core, const json_t *memo);
+bool followers_is_prepared(const json_t *task);
+/* One whose copy is worth waiting for, or NO_NODE. They get as long again as the first copy took, and a minute. */
+uint32_t followers_find_awaited(const struct backups *backups, const struct core *core, const json_t *memo);
+/* Starts the copy of any node, with @more arguments, which it takes over. For a restore in place, the node is first asked to
+ * give up its data. The second function tells from the job's result that it has. */
+void followers_start_copy(struct backups *backups, struct runner *runner, const json_t *memo, uint32_t node,
+                          json_t *more);
+bool followers_note_surrender(struct backups *backups, const struct runner *runner, const json_t *memo,
+                              uint32_t node);
 
 /* --- The orders. Each is the step() of the runner `order`. */
 

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 #include "controller/reconcilers/settings/proposal.h"
 
@@ -29,6 +30,18 @@ nodeset backups_find_agents(const struct backups *backups, const struct core *co
     return nodes;
 }
 
+nodeset backups_find_users(const struct backups *backups, const struct core *core, const json_t *memo)
+{
+    nodeset nodes = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        nodes |=
+            json_text_is(backups_ask_agent(backups, core, i), "repository", json_text_at(memo, "repository"))
+                ? NODE_BIT(i)
+                : 0;
+    }
+    return nodes;
+}
+
 const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
                                 const char *slot, uint64_t id)
 {
@@ -45,6 +58,13 @@ bool backups_are_orphaned(const struct backups *backups, const struct core *core
                   "/" PGBACKREST_CONFIG " --stanza=") != NULL &&
            repository_is_id(
                json_text_at(backups_ask_agent(backups, core, core->record.primary), "repository"));
+}
+
+bool backups_is_own_repository(const struct backups *backups, const struct core *core, const json_t *shown)
+{
+    const json_t *own = json_object_get(backups_memo(backups, core, BACKUPS_MEMO), "shown");
+    return own != NULL && json_text_is(own, "location", json_text_at(shown, "location")) &&
+           json_text_is(own, "stanza", json_text_at(shown, "stanza"));
 }
 
 bool backups_name_repository(struct backups *backups, const struct core *core)
@@ -136,6 +156,27 @@ static json_t *find_source(const struct backups *backups, const struct core *cor
                      (int)spec->agent_port);
 }
 
+static json_t *describe_own(const struct backups *backups, const struct core *core)
+{
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO), *shown = json_object_get(memo, "shown"),
+                 *catalog = json_object_get(memo, "catalog");
+    const bool is_current =
+        json_text_is(memo, "timelines_of", PHRASE("%" PRIu64, core->record.system_identifier));
+    struct archive_progress progress;
+    progress_read(backups_memo(backups, core, ARCHIVE_MEMO), &progress);
+    const uint64_t archived = progress.segment * progress.segment_bytes;
+    return memo == NULL ? NULL
+                        : json_pack("{s:s, s:s, s:o*, s:I, s:b, s:o*, s:s, s:I}", "location",
+                                    json_text_at(shown, "location"), "stanza", json_text_at(shown, "stanza"),
+                                    "timelines",
+                                    is_current ? json_deep_copy(json_object_get(memo, "timelines")) : NULL,
+                                    "archived_lsn", (json_int_t)archived, "is_archiving",
+                                    archived != 0 && backups_primary_is_up(core), "damaged",
+                                    json_deep_copy(json_object_get(memo, "damaged")), "gap",
+                                    json_text_at(catalog, "gap"), "surveyed_lsn",
+                                    (json_int_t)json_count_at(catalog, "end_lsn"));
+}
+
 void backups_call(struct backups *backups, struct runner *runner, uint32_t node, const json_t *holder,
                   const char *action, json_t *arguments, uint64_t timeout_ms)
 {
@@ -149,6 +190,7 @@ void backups_call(struct backups *backups, struct runner *runner, uint32_t node,
             "source", find_source(backups, core, node, holder), "cluster_identifier",
             json_sprintf("%" PRIu64, record->system_identifier), "cluster_timeline",
             (json_int_t)(record->n_timelines > 0 ? record->timelines[record->n_timelines - 1].number : 0)));
+    (void)json_object_set_new(arguments, "own", describe_own(backups, core));
     job_prepare_call(&runner->job, strcmp(action, AGENT_RESTORE) == 0 ? AGENT_RESTORE : AGENT_BACKUP,
                      arguments);
     job_run(&runner->job, run_agent_call, node, timeout_ms, false);

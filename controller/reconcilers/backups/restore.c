@@ -6,7 +6,8 @@
  *   installing  The node replaces its data by the copy. Then one entry makes it the only sound node.
  *   promoting   The core makes it the primary, redirects the clients, and has the other nodes cloned.
  *
- * Until that entry, `undoing` leads back to the old cluster. */
+ * Until that entry, `undoing` leads back to the old cluster. A restore in place begins with `stopping`, because the standbys
+ * give up their data for the copies. The old primary's data stays until that entry. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -34,7 +35,8 @@ struct round {
 void restore_save(struct job *job, json_t *memo, const char *state)
 {
     const bool is_over = strcmp(state, "finished") == 0 || strcmp(state, "failed") == 0;
-    const bool is_preparing = strcmp(state, "copying") == 0 || strcmp(state, "ready") == 0;
+    const bool is_preparing =
+        !json_flag_at(memo, "in_place") && (strcmp(state, "copying") == 0 || strcmp(state, "ready") == 0);
     if (!json_text_is(memo, "state", state)) {
         log_info("restore.step", "cluster=%s node=%s state=%s msg=\"the restore to %s is %s\"",
                  job->core->cluster, json_text_at(memo, "node"), state,
@@ -76,6 +78,14 @@ static bool retries(struct round *round)
     return true;
 }
 
+/* A staging cluster keeps its own. */
+static uint64_t find_identifier(const json_t *memo, const struct record *record)
+{
+    return json_flag_at(memo, "staging")
+               ? record->system_identifier
+               : strtoull(json_text_at(json_object_get(memo, "plan"), "system_identifier"), NULL, 10);
+}
+
 static void ask_core(struct round *round, enum request_kind kind, const char *text)
 {
     const struct record *record = &round->core->record;
@@ -88,8 +98,7 @@ static void ask_core(struct round *round, enum request_kind kind, const char *te
     if (kind == REQUEST_FAILOVER) {
         request->flag = true;
         request->committed_epoch = record->committed_epoch;
-        request->restored_identifier =
-            strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"), NULL, 10);
+        request->restored_identifier = find_identifier(round->memo, record);
     }
     round->backups->is_asking = true;
     job_request(&round->runner->job, request);
@@ -116,17 +125,20 @@ static json_t *find_verifier(const struct round *round)
                : NULL;
 }
 
-static void start_copy(struct round *round)
+/* The leader stores what the copy has learned of its own repository first. */
+static void fail_copy(struct round *round, const json_t *damage, struct problem problem)
 {
-    const json_t *plan = json_object_get(round->memo, "plan");
-    backups_call(
-        round->backups, round->runner, round->node, round->memo, "start",
-        json_pack("{s:s, s:I, s:b, s:s, s:s, s:I, s:I, s:o*}", "kind", "copy", "id",
-                  (json_int_t)json_count_at(round->memo, "id"), "beside", json_flag_at(round->memo, "beside"),
-                  "to", json_text_at(plan, "to"), "backup", json_text_at(plan, "backup"), "timeline",
-                  (json_int_t)json_count_at(plan, "timeline"), "marked_ms",
-                  (json_int_t)json_count_at(round->memo, "marked_ms"), "verifier", find_verifier(round)),
-        CALL_MS);
+    const json_t *policy = backups_memo(round->backups, round->core, BACKUPS_MEMO);
+    if (damage != NULL &&
+        backups_is_own_repository(round->backups, round->core, json_object_get(round->memo, "shown")) &&
+        json_count_at(policy, "damage_of") != json_count_at(round->memo, "id")) {
+        json_t *next = backups_revise(policy, round->core);
+        json_put_number(next, "damage_of", json_count_at(round->memo, "id"));
+        schedule_note_damage(next, damage);
+        job_save(&round->runner->job, BACKUPS_MEMO, next);
+    } else {
+        give_up(round, json_flag_at(round->memo, "in_place") ? "undoing" : "failed", problem);
+    }
 }
 
 /* Returns true if the copy is complete and its server runs. */
@@ -136,7 +148,10 @@ static bool attend_copy(struct round *round)
     const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
                                            json_count_at(round->memo, "id"));
     if (runner->has_result && runner->job.code == ERR_REFUSED) {
-        give_up(round, "failed", problem_borrow(&runner->job.problem));
+        fail_copy(round, NULL, problem_borrow(&runner->job.problem));
+    } else if (runner->has_result &&
+               followers_note_surrender(round->backups, runner, round->memo, round->node)) {
+        runner_say(runner, "%s", "");
     } else if (runner->has_result) {
         runner_say(runner, "%s", runner->job.code == ERR_OK ? "" : EXPLAIN(&runner->job));
         runner->failures += runner->job.code == ERR_OK;
@@ -144,17 +159,18 @@ static bool attend_copy(struct round *round)
     } else if (backups_ask_agent(round->backups, round->core, round->node) == NULL) {
         runner_say(runner, "the agent of %s does not answer", round->name);
     } else if (json_text_is(task, "state", "failed")) {
-        give_up(round, "failed", problem_decode(json_object_get(task, "problem")));
+        fail_copy(round, json_object_get(task, "damage"), problem_decode(json_object_get(task, "problem")));
     } else if (task != NULL && !json_text_is(task, "state", "interrupted")) {
         runner_say(runner, "%s", "");
         runner->failures = json_text_is(task, "state", "done") ? 0 : runner->failures;
         return json_text_is(task, "state", "done");
     } else if (runner->failures >= ATTEMPTS_MAX) {
-        give_up(round, "failed",
-                PROBLEM(.code = "restore_failed", .message = "the copy was interrupted several times",
-                        .hint = "See the log of pgregent-agent there."));
+        fail_copy(round, NULL,
+                  PROBLEM(.code = "restore_failed", .message = "the copy was interrupted several times",
+                          .hint = "See the log of pgregent-agent there."));
     } else {
-        start_copy(round);
+        followers_start_copy(round->backups, runner, round->memo, round->node,
+                             json_pack("{s:o*}", "verifier", find_verifier(round)));
     }
     return false;
 }
@@ -164,7 +180,9 @@ static void step_copying(struct round *round)
     if (attend_copy(round)) {
         const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
                                                json_count_at(round->memo, "id"));
-        enter(round, "ready", json_pack("{s:o}", "copy", json_deep_copy(json_object_get(task, "result"))));
+        enter(round, "ready",
+              json_pack("{s:o, s:I}", "copy", json_deep_copy(json_object_get(task, "result")), "ready_ms",
+                        (json_int_t)round->core->wall_ms));
     }
 }
 
@@ -174,8 +192,12 @@ static void step_ready(struct round *round)
     if (!attend_copy(round) || !json_flag_at(round->memo, "confirmed")) {
         return;
     }
+    const uint32_t awaited = followers_find_awaited(round->backups, round->core, round->memo);
     if (conflicts_find(round->backups->host, round->core, INTENT_RESTORE, &why)) {
         runner_say(round->runner, "%s", why.message);
+    } else if (awaited != NO_NODE) {
+        runner_say(round->runner, "%s is making its own copy, to follow as a standby",
+                   backups_node_name(round->core, awaited));
     } else {
         enter(round, "stopping", NULL);
     }
@@ -187,18 +209,43 @@ static void step_ready(struct round *round)
 static bool is_copy_outdated(const struct round *round)
 {
     const struct record *record = &round->core->record;
-    const uint64_t identifier =
-        strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"), NULL, 10);
+    const json_t *copy = json_object_get(round->memo, "copy");
     const uint32_t newest = record->n_timelines == 0 ? 0 : record->timelines[record->n_timelines - 1].number;
-    return identifier == record->system_identifier &&
-           json_count_at(json_object_get(round->memo, "copy"), "timeline") <=
-               newest + (record->recovery.step == STEP_PROMOTING) &&
+    return copy != NULL && find_identifier(round->memo, record) == record->system_identifier &&
+           json_count_at(copy, "timeline") <= newest + (record->recovery.step == STEP_PROMOTING) &&
            record->epoch != json_count_at(round->memo, "epoch");
+}
+
+/* For a primary that cannot tell. Each commit that it has acknowledged is on a standby. */
+static uint64_t find_received(const struct core *core)
+{
+    uint64_t lsn = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        const struct observation *seen = status.latest != NULL ? &status.latest->observation : NULL;
+        if (seen != NULL && seen->in_recovery && seen->position.timeline == core->record.timeline &&
+            core->record.nodes[i].duty == DUTY_NONE && seen->receive_lsn > lsn) {
+            lsn = seen->receive_lsn;
+        }
+    }
+    return lsn;
+}
+
+static void end_stopping(struct round *round, uint64_t final_lsn)
+{
+    const struct record *record = &round->core->record;
+    json_t *changes = json_pack("{s:I}", "epoch", (json_int_t)record->epoch);
+    if (find_identifier(round->memo, record) == record->system_identifier && record->timeline != 0) {
+        json_put_number(changes, "former_timeline", record->timeline);
+        json_put_number(changes, "former_end", final_lsn != 0 ? final_lsn : find_received(round->core));
+    }
+    enter(round, json_object_get(round->memo, "copy") == NULL ? "copying" : "installing", changes);
 }
 
 static void step_stopping(struct round *round)
 {
-    enum { STOP, FORGET_ARCHIVE, DONE };
+    enum { STOP, FORGET_ARCHIVE, FIND_END, DONE };
     const struct record *record = &round->core->record;
     struct runner *runner = round->runner;
     struct node_status primary;
@@ -224,12 +271,12 @@ static void step_stopping(struct round *round)
         runner->stage++;
         (void)FAILPOINT("restore.stopped");
         job_save(&runner->job, ARCHIVE_MEMO, json_null());
+    } else if (runner->stage == FIND_END &&
+               backups_ask_agent(round->backups, round->core, record->primary) != NULL) {
+        runner->stage++;
+        backups_call(round->backups, runner, record->primary, NULL, "final", NULL, MARK_MS);
     } else {
-        const bool is_same = strtoull(json_text_at(json_object_get(round->memo, "plan"), "system_identifier"),
-                                      NULL, 10) == record->system_identifier;
-        enter(round, "installing",
-              json_pack("{s:I, s:o*}", "epoch", (json_int_t)record->epoch, "former_timeline",
-                        is_same && record->timeline != 0 ? json_integer(record->timeline) : NULL));
+        end_stopping(round, runner->stage == DONE ? json_count_at(runner->job.result, "lsn") : 0);
     }
 }
 
@@ -254,7 +301,9 @@ static void step_installing(struct round *round)
         runner->stage = INSTALLED;
         runner_say(runner, "%s", runner->failures == 0 ? "" : PHRASE("%s", runner->waits_for));
         backups_call(round->backups, runner, round->node, round->memo, AGENT_RESTORE,
-                     json_pack("{s:I}", "id", (json_int_t)json_count_at(round->memo, "id")), INSTALL_MS);
+                     json_pack("{s:I, s:b}", "id", (json_int_t)json_count_at(round->memo, "id"), "staging",
+                               json_flag_at(round->memo, "staging")),
+                     INSTALL_MS);
     } else if (!retries(round)) {
         const unsigned former = (unsigned)json_count_at(round->memo, "former_timeline");
         runner->stage = RECORD;
@@ -270,11 +319,14 @@ static void step_promoting(struct round *round)
     const struct core *core = round->core;
     const struct record *record = &core->record;
     const json_t *policy = backups_memo(round->backups, core, BACKUPS_MEMO);
-    if (json_count_at(policy, "restored") != json_count_at(round->memo, "id")) {
-        json_t *next = schedule_adopt(policy, round->memo, core);
+    const bool is_staging = json_flag_at(round->memo, "staging");
+    if (json_count_at(policy, "restored") != json_count_at(round->memo, "id") &&
+        (!is_staging || policy != NULL)) {
+        json_t *next = schedule_adopt(policy, is_staging ? policy : round->memo, core);
         json_put_number(next, "restored", json_count_at(round->memo, "id"));
         json_put_number(next, "restored_ms", (uint64_t)core->wall_ms);
         (void)json_object_del(next, "task");
+        (void)json_object_del(next, "proof_task");
         schedule_want(next, "backup");
         schedule_want(next, "full");
         job_save(&round->runner->job, BACKUPS_MEMO, next);
@@ -287,7 +339,9 @@ static void step_promoting(struct round *round)
             is_restored |=
                 record->history[i].restores && record->history[i].epoch > json_count_at(round->memo, "epoch");
         }
-        if (is_restored) {
+        if (is_restored && policy != NULL && !timelines_are_noted(core, policy)) { /* That needs this memo. */
+            runner_say(round->runner, "%s", "");
+        } else if (is_restored) {
             enter(round, "finished", NULL);
         } else {
             give_up(round, "failed",
@@ -297,7 +351,21 @@ static void step_promoting(struct round *round)
     }
 }
 
-/* The node may hold the restored data by now, so it is re-cloned. */
+/* The node may hold the restored data by now, and after a restore in place no follower has its own. */
+static uint32_t find_unsound(const struct round *round)
+{
+    const struct record *record = &round->core->record;
+    const nodeset followers =
+        json_flag_at(round->memo, "in_place") ? followers_find(round->core, round->memo) : 0;
+    for (uint32_t i = 0; i < round->core->n_slots; i++) {
+        if ((i == round->node || (followers & NODE_BIT(i)) != 0) && i != record->primary &&
+            record->nodes[i].duty != DUTY_RECLONE) {
+            return i;
+        }
+    }
+    return NO_NODE;
+}
+
 static void step_undoing(struct round *round)
 {
     enum { QUARANTINE, START, RESUME };
@@ -305,8 +373,9 @@ static void step_undoing(struct round *round)
     struct runner *runner = round->runner;
     if (record->epoch != json_count_at(round->memo, "epoch") && record->recovery.restores) {
         enter(round, "promoting", NULL); /* The entry was on its way. */
-    } else if (runner->stage == QUARANTINE && round->node != NO_NODE && round->node != record->primary &&
-               record->nodes[round->node].duty != DUTY_RECLONE && !record_is_unsettled(record)) {
+    } else if (runner->stage == QUARANTINE && find_unsound(round) != NO_NODE &&
+               !record_is_unsettled(record)) {
+        round->name = backups_node_name(round->core, find_unsound(round));
         if (!retries(round)) {
             ask_core(round, REQUEST_RECLONE, "a restore was given up there");
         }

@@ -39,6 +39,33 @@ static bool may_lead(const struct core *core, uint32_t node)
     return it->spec.promote != PROMOTE_NEVER && !it->drained && !it->fenced;
 }
 
+/* An earlier release would take it for an ordinary restore. */
+static bool is_new_kind(const json_t *words)
+{
+    return json_flag_at(words, "in_place") || json_flag_at(words, "staging");
+}
+
+static bool can_follow(const struct backups *backups, const struct core *core, uint32_t node)
+{
+    return agent_is_current(backups_ask_agent(backups, core, node));
+}
+
+/* The copy for a staging cluster gets WAL of its own, which no other copy can follow. */
+static json_t *list_followers(const struct backups *backups, const struct core *core)
+{
+    const json_t *words = backups->words;
+    json_t *names = json_array();
+    for (uint32_t i = 0;
+         i < core->n_slots && !json_flag_at(words, "beside") && !json_flag_at(words, "staging"); i++) {
+        if (i != backups->chosen && can_follow(backups, core, i) &&
+            can_follow(backups, core, backups->chosen) &&
+            !(json_flag_at(words, "in_place") && i == core->record.primary)) {
+            (void)json_array_append_new(names, json_string(backups_node_name(core, i)));
+        }
+    }
+    return names;
+}
+
 /* Rather a standby: the copy costs disk and processors, and a restore that is given up then leaves the primary whole. */
 static bool choose_node(struct backups *backups, const struct core *core)
 {
@@ -47,6 +74,13 @@ static bool choose_node(struct backups *backups, const struct core *core)
     nodeset able = backups_find_agents(backups, core);
     for (uint32_t i = 0; i < core->n_slots; i++) {
         able &= json_flag_at(backups->words, "beside") || may_lead(core, i) ? able : ~NODE_BIT(i);
+    }
+    for (uint32_t i = 0; i < core->n_slots && is_new_kind(backups->words); i++) {
+        able &= can_follow(backups, core, i) ? able : ~NODE_BIT(i);
+    }
+    /* The primary's data is the way back. */
+    if (json_flag_at(backups->words, "in_place") && (able & ~NODE_BIT(core->record.primary)) != 0) {
+        able &= ~NODE_BIT(core->record.primary);
     }
     if (*name != '\0' && named == NO_NODE) {
         return runner_refuse(&backups->order,
@@ -61,7 +95,8 @@ static bool choose_node(struct backups *backups, const struct core *core)
                     .message =
                         PHRASE("%s can take the restore", named != NO_NODE ? "only another node" : "no node"),
                     .detail =
-                        "It needs an agent that answers and, without --beside, a node that may be promoted.",
+                        "It needs an agent that answers and, without --beside, a node that may be promoted. "
+                        "--in-place needs a standby, and like --staging an agent of release 0.5.0 or later.",
                     .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
     }
     const nodeset others = able & ~NODE_BIT(core->record.primary);
@@ -79,6 +114,15 @@ static bool check_restore(struct backups *backups, const struct core *core)
         runner_reply(&backups->order, ERR_INVALID, PROBLEM(.message = "target is required"));
         return false;
     }
+    const bool is_unconfirmed =
+        !json_flag_at(backups->words, "confirmed") && !json_flag_at(backups->words, "dry_run");
+    if ((is_beside && is_new_kind(backups->words)) ||
+        (json_flag_at(backups->words, "in_place") && is_unconfirmed)) {
+        runner_reply(&backups->order, ERR_INVALID,
+                     PROBLEM(.message = is_beside ? "beside excludes in_place and staging"
+                                                  : "in_place requires confirmed"));
+        return false;
+    }
     if (json_flag_at(memo, "is_replacing") &&
         (is_beside || !(record_is_restoring(&core->record) || is_stuck(backups, core, memo)))) {
         return refuse_late(backups, core);
@@ -88,7 +132,8 @@ static bool check_restore(struct backups *backups, const struct core *core)
                                                       .message = "the cluster has no backup repository",
                                                       .hint = "Name one with --repo and --repo-config."));
     }
-    return order_admits(backups, core, is_beside ? INTENT_RESTORE_BESIDE : INTENT_RESTORE) &&
+    return (!is_new_kind(backups->words) || order_admits(backups, core, INTENT_USE_FORMAT_5)) &&
+           order_admits(backups, core, is_beside ? INTENT_RESTORE_BESIDE : INTENT_RESTORE) &&
            choose_node(backups, core);
 }
 
@@ -104,7 +149,17 @@ static bool judge_plan(struct backups *backups, const struct core *core)
     const char *location = json_text_at(json_object_get(backups->found, "shown"), "location");
     const int64_t until_ms = json_time_at(backups->found, "until_ms");
     const int64_t initdb_ms = (int64_t)(core->record.system_identifier >> 32) * 1000;
-    if (json_flag_at(backups->words, "beside") || !is_foreign(backups, core)) {
+    if (json_flag_at(backups->words, "staging") &&
+        backups_is_own_repository(backups, core, json_object_get(backups->found, "shown"))) {
+        return runner_refuse(
+            &backups->order,
+            PROBLEM(.code = "repository_foreign",
+                    .message = PHRASE("%s has the backups of this cluster itself", location),
+                    .hint = "Run \"pgregent restore --staging\" on a host of the staging cluster, and "
+                            "name production's repository with --repo."));
+    }
+    if (json_flag_at(backups->words, "beside") || json_flag_at(backups->words, "staging") ||
+        !is_foreign(backups, core)) {
         return true;
     }
     if (until_ms > initdb_ms && core->wall_ms - until_ms < ALIVE_WITHIN_MS) {
@@ -112,9 +167,9 @@ static bool judge_plan(struct backups *backups, const struct core *core)
             &backups->order,
             PROBLEM(.code = "repository_foreign",
                     .message = PHRASE("another cluster still archives to %s", location),
-                    .detail = PHRASE("Its last WAL arrived at %s.", UTC(until_ms)),
+                    .detail = PHRASE("It has last written there at %s.", UTC(until_ms)),
                     .hint =
-                        "Shut that cluster down for good, and wait five minutes. To read its data, pass --beside."));
+                        "Shut that cluster down for good, and wait five minutes. To read its data, pass --beside; to fill this cluster with it, --staging."));
     }
     return json_flag_at(backups->words, "force") ||
            runner_refuse(
@@ -125,7 +180,7 @@ static bool judge_plan(struct backups *backups, const struct core *core)
                                         json_text_at(backups->found, "system_identifier"),
                                         core->record.system_identifier),
                        .hint =
-                           "If that cluster is gone for good and these hosts are to take its place, pass --force."));
+                           "If that cluster is gone for good and these hosts are to take its place, pass --force. For a staging cluster, pass --staging."));
 }
 
 static void ask_for_plan(struct backups *backups, const struct core *core)
@@ -136,8 +191,10 @@ static void ask_for_plan(struct backups *backups, const struct core *core)
     backups->left =
         json_flag_at(words, "beside") ? 0 : backups_find_agents(backups, core) & ~NODE_BIT(backups->chosen);
     backups_call(backups, &backups->order, backups->chosen, words, "plan",
-                 json_pack("{s:s, s:s, s:I, s:b, s:I}", "to", json_text_at(words, "target"), "backup",
-                           json_text_at(words, "backup"), "timeline",
+                 json_pack("{s:b, s:b, s:I, s:s, s:s, s:I, s:b, s:I}", "staging",
+                           json_flag_at(words, "staging"), "in_place", json_flag_at(words, "in_place"),
+                           "marked_lsn", (json_int_t)json_count_at(words, "marked_lsn"), "to",
+                           json_text_at(words, "target"), "backup", json_text_at(words, "backup"), "timeline",
                            (json_int_t)json_count_at(words, "timeline"), "beside",
                            json_flag_at(words, "beside"), "marked_ms",
                            (json_int_t)json_count_at(words, "marked_ms")),
@@ -157,9 +214,11 @@ static void store_restore(struct backups *backups, const struct core *core)
         (json_int_t)core->record.epoch, "shown", json_object_get(plan, "shown"), "plan", plan);
     (void)json_object_del(plan, "shown");
     (void)json_object_set(next, "first_id", json_object_get(next, "id"));
+    (void)json_object_set_new(next, "followers", list_followers(backups, core));
     json_decref(revised);
-    for (const char *const *key = ARGUMENTS("operator", "repository", "source", "marked_ms"); *key != NULL;
-         key++) {
+    for (const char *const *key =
+             ARGUMENTS("operator", "repository", "source", "marked_ms", "in_place", "staging");
+         *key != NULL; key++) {
         (void)json_object_set(next, *key, json_object_get(words, *key));
     }
     runner->answer = json_pack(
@@ -169,6 +228,7 @@ static void store_restore(struct backups *backups, const struct core *core)
         (json_int_t)json_count_at(plan, "size_bytes"), "location",
         json_text_at(json_object_get(next, "shown"), "location"), "is_foreign", is_foreign(backups, core),
         "is_archive_behind", json_flag_at(words, "is_behind"), "dry_run", json_flag_at(words, "dry_run"));
+    (void)json_object_set_new(runner->answer, "followers", list_followers(backups, core));
     if (json_flag_at(words, "dry_run")) {
         json_decref(next);
         runner_answer(runner);
@@ -178,7 +238,7 @@ static void store_restore(struct backups *backups, const struct core *core)
         (void)refuse_late(backups, core);
     } else {
         runner->stage = STORED;
-        restore_save(&runner->job, next, "copying");
+        restore_save(&runner->job, next, json_flag_at(words, "in_place") ? "stopping" : "copying");
     }
 }
 
@@ -187,6 +247,7 @@ void order_restore(struct backups *backups, const struct core *core)
     struct runner *runner = &backups->order;
     const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO);
     const bool is_own = json_text_is(policy, "repository", json_text_at(backups->words, "repository"));
+    uint64_t lsn;
     switch (runner->stage) {
     case CHECK:
         json_put_number(backups->words, "replaces",
@@ -205,6 +266,8 @@ void order_restore(struct backups *backups, const struct core *core)
     case MARKED:
         json_put_number(backups->words, "marked_ms",
                         is_own ? json_count_at(runner->job.result, "time_ms") : 0);
+        json_put_number(backups->words, "marked_lsn",
+                        lsn_parse(json_text_at(runner->job.result, "lsn"), &lsn) ? lsn : 0);
         (void)json_object_set_new(backups->words, "is_behind",
                                   json_boolean(is_own && runner->job.code != ERR_OK));
         ask_for_plan(backups, core);
@@ -212,15 +275,19 @@ void order_restore(struct backups *backups, const struct core *core)
     case PLANNED:
     case MEASURED:
         backups->found = backups->found != NULL ? backups->found : json_incref(runner->job.result);
+        backups->has_met_gap |=
+            is_own && runner->job.code != ERR_OK && strcmp(runner->job.problem.code, "backup_gap") == 0;
         if (!order_has_succeeded(backups, core) || (runner->stage == PLANNED && !judge_plan(backups, core))) {
             return;
         }
         runner->stage = MEASURED;
         if (order_next_node(backups)) {
-            backups_call(
-                backups, runner, backups->asked, backups->words, "room",
-                json_pack("{s:I}", "size_bytes", (json_int_t)json_count_at(backups->found, "size_bytes")),
-                CALL_MS);
+            backups_call(backups, runner, backups->asked, backups->words, "room",
+                         json_pack("{s:I, s:I, s:b}", "size_bytes",
+                                   (json_int_t)json_count_at(backups->found, "size_bytes"), "wal_bytes",
+                                   (json_int_t)json_count_at(backups->found, "wal_bytes"), "in_place",
+                                   json_flag_at(backups->words, "in_place")),
+                         CALL_MS);
         } else {
             store_restore(backups, core);
         }
@@ -267,7 +334,8 @@ void order_cancel(struct backups *backups, const struct core *core)
     } else if (memo == NULL || json_text_is(memo, "state", "finished")) {
         (void)runner_refuse(runner, no_restore);
     } else if (json_flag_at(memo, "is_replacing") &&
-               (!is_stuck(backups, core, memo) || record_is_unsettled(&core->record) ||
+               (!(is_stuck(backups, core, memo) || json_text_is(memo, "state", "copying")) ||
+                record_is_unsettled(&core->record) ||
                 record_find(&core->record, json_text_at(memo, "node")) == core->record.primary)) {
         (void)refuse_late(backups, core);
     } else {

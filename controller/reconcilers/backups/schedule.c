@@ -50,18 +50,6 @@ json_t *schedule_adopt(const json_t *memo, const json_t *holder, const struct co
 
 /* --- The nodes */
 
-static nodeset find_users(const struct backups *backups, const struct core *core, const json_t *memo)
-{
-    nodeset nodes = 0;
-    for (uint32_t i = 0; i < core->n_slots; i++) {
-        nodes |=
-            json_text_is(backups_ask_agent(backups, core, i), "repository", json_text_at(memo, "repository"))
-                ? NODE_BIT(i)
-                : 0;
-    }
-    return nodes;
-}
-
 static bool has_bad_page(const struct backups *backups, const struct core *core, uint32_t node)
 {
     return json_object_get(backups_ask_agent(backups, core, node), "bad_page") != NULL;
@@ -73,7 +61,7 @@ static uint32_t choose_sound_node(const struct backups *backups, const struct co
     const json_t *last = json_object_get(memo, "last");
     const uint32_t primary = core->record.primary,
                    former = record_find(&core->record, json_text_at(json_object_get(last, "backup"), "node"));
-    nodeset nodes = find_users(backups, core, memo);
+    nodeset nodes = backups_find_users(backups, core, memo);
     for (uint32_t i = 0; i < core->n_slots; i++) {
         nodes &= has_bad_page(backups, core, i) ? ~NODE_BIT(i) : nodes;
     }
@@ -300,8 +288,8 @@ static bool gives_way(const struct lane *lane, const struct core *core, const js
     const json_t *said =
         backups_ask_agent(lane->backups, core, record_find(&core->record, json_text_at(task, "node")));
     /* A leader of 0.4.0 has begun the same, or the agent was downgraded. */
-    if (lane->names != &lane_names[LANE_WORK] && (due_find_task(memo, lane->names->kind) != task ||
-                                                  (said != NULL && !json_flag_at(said, "has_slots")))) {
+    if (lane->names != &lane_names[LANE_WORK] &&
+        (due_find_task(memo, lane->names->kind) != task || (said != NULL && !agent_is_current(said)))) {
         return true;
     }
     /* With a full repository, a backup waits long for the archive before it copies anything. */
@@ -396,7 +384,7 @@ static uint32_t choose_node(struct lane *lane, const struct core *core, const js
     const struct backups *backups = lane->backups;
     const bool is_proof = lane->names == &lane_names[LANE_PROOF];
     const uint32_t primary = core->record.primary;
-    const nodeset users = find_users(backups, core, memo);
+    const nodeset users = backups_find_users(backups, core, memo);
     const uint32_t standby = backups_choose_standby(core, users);
     struct kept_problem why;
     if (lane->names == &lane_names[LANE_SURVEY]) {
@@ -437,8 +425,7 @@ static void begin(struct lane *lane, const struct core *core, const json_t *memo
         expires || due_is_now(memo, kind, core->wall_ms, has_caught_up ? core->record.epoch : 0)
             ? choose_node(lane, core, memo, expires)
             : NO_NODE;
-    const char *key =
-        json_flag_at(backups_ask_agent(backups, core, node), "has_slots") ? lane->names->key : "task";
+    const char *key = agent_is_current(backups_ask_agent(backups, core, node)) ? lane->names->key : "task";
     if (node == NO_NODE || json_object_get(memo, key) != NULL) {
         runner_retry_after(runner, IDLE_MS);
         return;

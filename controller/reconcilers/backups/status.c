@@ -234,6 +234,26 @@ static bool report_proof(const struct core *core, const json_t *memo, struct rec
     return is_overdue;
 }
 
+/* Whether their data is lost, only an operator can tell. */
+static void suggest_restore(const struct backups *backups, const struct core *core,
+                            struct reconciler_report *report)
+{
+    bool is_any_up = false;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        struct node_status status;
+        core_node_status(core, i, &status);
+        is_any_up |= *backups_node_name(core, i) != '\0' && status.verdict != VERDICT_DOWN;
+    }
+    if (!is_any_up && !core->record.paused && backups_find_agents(backups, core) != 0) {
+        problem_list_add(
+            report->problems, REPORT_NOTICE, NULL,
+            PROBLEM(.code = "restore_possible", .message = "no server is up, but the cluster has backups",
+                    .hint =
+                        PHRASE("If no node has the data any more, run \"pgregent restore %s --to latest\".",
+                               core->cluster)));
+    }
+}
+
 static void report_policy(const struct backups *backups, const struct core *core, const json_t *memo,
                           struct reconciler_report *report)
 {
@@ -264,6 +284,9 @@ static void report_policy(const struct backups *backups, const struct core *core
     (void)json_object_set(shown, "repository_id", json_object_get(memo, "repository"));
     report_member(report, "backups", shown);
     report_foreign_timeline(core, catalog, report);
+    if (from_ms != 0) {
+        suggest_restore(backups, core, report);
+    }
     report_gauge(report, "pgregent_restorable_from_timestamp_seconds",
                  "The earliest time to which the cluster can be restored; 0: none.", NULL,
                  (double)from_ms / 1000);
@@ -363,8 +386,8 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
                                ? json_object_get(task, "result")
                                : NULL;
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "id",
-        show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o}",
+        "id", show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
         show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
         show_member(memo, "node"), "target", show_member(plan, "to"), "backup", show_member(plan, "backup"),
         "beside", json_flag_at(memo, "beside"), "confirmed", json_flag_at(memo, "confirmed"), "phase",
@@ -372,7 +395,9 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
         show_member(is_copying ? task : NULL, "percent"), "waits_for", fields_encode_optional(waits_for),
         "last_commit", show_member(json_object_get(memo, "copy"), "last_commit"), "socket_dir",
         show_member(server, "socket_dir"), "port", show_member(server, "port"), "former_timeline",
-        show_member(memo, "former_timeline"), "problem", show_member(memo, "problem"));
+        show_member(memo, "former_timeline"), "problem", show_member(memo, "problem"), "in_place",
+        json_flag_at(memo, "in_place"), "staging", json_flag_at(memo, "staging"), "dropped_databases",
+        show_member(json_object_get(memo, "copy"), "dropped_databases"));
 }
 
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)
@@ -407,8 +432,8 @@ void backups_report(const struct backups *backups, const struct core *core, stru
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,
             PROBLEM(.code = "restore_data_kept", .message = "the data from before a restore is kept",
-                    .detail = PHRASE("That of the last restore is on %s, in %s.",
-                                     json_text_at(newest, "node"), json_text_at(newest, "path")),
+                    .detail = PHRASE("The newest is on %s, in %s.", json_text_at(newest, "node"),
+                                     json_text_at(newest, "path")),
                     .hint = PHRASE("To delete it on all nodes, run \"pgregent restore %s --release\".",
                                    core->cluster)));
     }

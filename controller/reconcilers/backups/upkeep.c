@@ -1,24 +1,75 @@
 /* Brings the agents in line with the memos: each uses the cluster's repository, also one that joins or returns later, and
  * none keeps a task that is no longer stored. That ends what a cancelled restore or a deposed leader has started. */
+#include <inttypes.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/names.h"
 #include "controller/reconcilers/backups/internal.h"
 
 enum { RETRY_MS = 10000, RECHECK_MS = 30000, CLEAR_MS = 30 * MINUTE_MS, IDLE_MS = 500 };
+enum { CLEAR, USE, SALVAGE };
 
-static bool is_stored(const struct backups *backups, const struct core *core, const char *slot, uint64_t id)
+/* A node that makes a copy starts from the files of its last one. A follower keeps its copy until it is re-cloned. */
+static bool keeps_copy(const struct backups *backups, const struct core *core, uint32_t node,
+                       const json_t *task)
 {
     const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
-    for (size_t i = 0; i < LANE_NR; i++) {
-        if (strcmp(slot, SLOT_COPY) != 0 &&
-            json_count_at(json_object_get(backups_memo(backups, core, BACKUPS_MEMO), lane_names[i].key),
-                          "id") == id) {
-            return true;
-        }
+    const bool is_follower = (followers_find(core, restore) & NODE_BIT(node)) != 0,
+               is_same = json_count_at(restore, "id") == json_count_at(task, "id");
+    if (json_text_is(restore, "state", "copying") || json_text_is(restore, "state", "ready")) {
+        return is_follower || json_text_is(restore, "node", backups_node_name(core, node));
     }
-    return strcmp(slot, SLOT_COPY) == 0 && json_count_at(restore, "id") == id &&
-           !json_text_is(restore, "state", "finished") && !json_text_is(restore, "state", "failed");
+    if (json_text_is(restore, "state", "finished")) {
+        return is_same && followers_is_prepared(task) && core->record.nodes[node].restored_epoch != 0;
+    }
+    return is_same && !json_text_is(restore, "state", "failed") &&
+           (!is_follower || followers_is_prepared(task) || json_text_is(restore, "state", "stopping"));
+}
+
+static bool is_stored(const struct backups *backups, const struct core *core, uint32_t node, const char *slot,
+                      const json_t *task)
+{
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
+    bool is_of_lane = false;
+    for (size_t i = 0; i < LANE_NR; i++) {
+        is_of_lane |=
+            json_count_at(json_object_get(memo, lane_names[i].key), "id") == json_count_at(task, "id");
+    }
+    return strcmp(slot, SLOT_COPY) == 0 ? keeps_copy(backups, core, node, task) : is_of_lane;
+}
+
+/* The data from before a restore may have WAL that the archive lacks. After a restore in place, its room is needed. */
+static bool look_after_kept(struct backups *backups, const struct core *core, uint32_t node,
+                            const json_t *said)
+{
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
+                 *restore = backups_memo(backups, core, RESTORE_MEMO);
+    const uint64_t epoch = json_count_at(restore, "epoch") + 1;
+    uint64_t hash = 0;
+    bool is_in_the_way = false;
+    JSON_EACH (path, json_object_get(said, "kept")) {
+        const char *text = json_is_string(path) ? json_string_value(path) : "";
+        hash = text_hash(hash, text);
+        is_in_the_way |= json_flag_at(restore, "in_place") && json_text_is(restore, "state", "finished") &&
+                         ends_with(text, PHRASE("-%" PRIu64, epoch));
+    }
+    if (json_flag_at(restore, "is_replacing") || !agent_is_current(said)) {
+        return false;
+    }
+    if (hash != 0 && hash != backups->nodes[node].salvaged && memo != NULL &&
+        timelines_are_noted(core, memo)) {
+        backups->upkeep.stage = SALVAGE;
+        backups->nodes[node].salvaged = hash;
+        backups_call(backups, &backups->upkeep, node, memo, "salvage", NULL, CALL_MS);
+        return true;
+    }
+    if (is_in_the_way) {
+        backups->upkeep.stage = CLEAR;
+        backups_call(backups, &backups->upkeep, node, NULL, "release",
+                     json_pack("{s:I}", "only", (json_int_t)epoch), CALL_MS);
+    }
+    return is_in_the_way;
 }
 
 /* Returns whether it has started a job. */
@@ -27,9 +78,10 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
     const json_t *said = backups_ask_agent(backups, core, node),
                  *memo = backups_memo(backups, core, BACKUPS_MEMO);
     for (const char *const *slot = ARGUMENTS(ALL_SLOTS); *slot != NULL; slot++) {
-        const uint64_t id = json_count_at(json_object_get(json_object_get(said, "tasks"), *slot), "id");
-        if (id != 0 && !is_stored(backups, core, *slot, id)) {
-            backups->upkeep.stage = 0;
+        const json_t *task = json_object_get(json_object_get(said, "tasks"), *slot);
+        const uint64_t id = json_count_at(task, "id");
+        if (id != 0 && !is_stored(backups, core, node, *slot, task)) {
+            backups->upkeep.stage = CLEAR;
             backups_call(backups, &backups->upkeep, node, NULL, "clear",
                          json_pack("{s:s, s:I}", "slot", *slot, "id", (json_int_t)id), CLEAR_MS);
             return true;
@@ -37,7 +89,7 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
     }
     if (json_object_get(said, "bad_page") != NULL && core->now_ms >= backups->nodes[node].recheck_ms) {
         backups->nodes[node].recheck_ms = core->now_ms + RECHECK_MS;
-        backups->upkeep.stage = 0;
+        backups->upkeep.stage = CLEAR;
         backups_call(backups, &backups->upkeep, node, NULL, "recheck", NULL, CALL_MS);
         return true;
     }
@@ -47,9 +99,9 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
          !json_flag_at(said, "is_outdated")) ||
         json_flag_at(backups_memo(backups, core, RESTORE_MEMO), "is_replacing")) {
         backups->nodes[node].problem.message[0] = '\0';
-        return false;
+        return look_after_kept(backups, core, node, said);
     }
-    backups->upkeep.stage = 1;
+    backups->upkeep.stage = USE;
     backups_call(backups, &backups->upkeep, node, memo, "use", NULL, CALL_MS);
     return true;
 }
@@ -61,8 +113,10 @@ static void step(void *self, const struct core *core)
     if (runner->has_result) {
         backups->nodes[backups->upkept].due_ms =
             core->now_ms + (runner->job.code == ERR_OK ? HEARD_WITHIN_MS : RETRY_MS);
-        if (runner->stage == 1) {
+        if (runner->stage == USE) {
             backups->nodes[backups->upkept].problem = runner->job.problem;
+        } else if (runner->stage == SALVAGE && runner->job.code != ERR_OK) {
+            backups->nodes[backups->upkept].salvaged = 0;
         }
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {

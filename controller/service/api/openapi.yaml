@@ -586,6 +586,8 @@ paths:
         - {name: confirmed, in: query, schema: {type: boolean}}
         - {name: force, in: query, schema: {type: boolean}}
         - {name: dry_run, in: query, schema: {type: boolean}}
+        - {name: in_place, in: query, schema: {type: boolean}}
+        - {name: staging, in: query, schema: {type: boolean}}
       requestBody:
         content:
           application/json:
@@ -611,6 +613,12 @@ paths:
                 confirmed: {type: boolean, description: Replace the cluster's data as soon as the copy is ready.}
                 force: {type: boolean, description: "Even if the backups are those of another cluster, which is gone."}
                 dry_run: {type: boolean, description: Only check that the target can be restored.}
+                in_place:
+                  type: boolean
+                  description: "Stop the cluster and overwrite its data, which is not kept. It needs `confirmed`."
+                staging:
+                  type: boolean
+                  description: "Fill this cluster from another cluster's `repository`, which is only read."
       responses:
         "200":
           description: The plan.
@@ -1472,7 +1480,10 @@ components:
             task: {type: string, enum: [survey, backup, proof]}
             node: {type: string}
             started: {$ref: "#/components/schemas/Time"}
-            phase: {type: string, nullable: true, enum: [starting, copying, expiring, archiving, restoring, replaying, checking, null]}
+            phase:
+              type: string
+              nullable: true
+              enum: [starting, copying, expiring, archiving, searching, restoring, replaying, waiting, checking, null]
             percent: &percent {type: integer, nullable: true, description: Of the phase.}
         tasks:
           type: array
@@ -1500,6 +1511,7 @@ components:
         node: {type: string}
         problem: {$ref: "#/components/schemas/Reason"}
         remark: {type: string, nullable: true, description: Why a standby could not take the backup.}
+        warning: {type: string, nullable: true, description: What pgBackRest has warned of.}
 
     BackupSetup:
       type: object
@@ -1556,13 +1568,24 @@ components:
         backup: {type: string, description: Its `label`.}
         beside: {type: boolean}
         confirmed: {type: boolean}
-        phase: {type: string, nullable: true, enum: [restoring, replaying, starting, null], description: Of `copying`.}
+        in_place: {type: boolean}
+        staging: {type: boolean}
+        phase:
+          type: string
+          nullable: true
+          enum: [searching, restoring, replaying, waiting, starting, null]
+          description: "Of `copying`: `searching` the WAL for the target, or `waiting` for the repository to answer."
         percent: *percent
         waits_for: {$ref: "#/components/schemas/Text"}
         last_commit: {type: string, nullable: true, description: "The last replayed one, as PostgreSQL logs its time."}
         socket_dir: {type: string, nullable: true, description: "Of the copy's server on `node`, while it is `ready`."}
         port: {type: integer, nullable: true}
         former_timeline: {type: integer, nullable: true, description: A restore to its end undoes this one.}
+        dropped_databases:
+          type: array
+          nullable: true
+          items: {type: string}
+          description: Their DROP DATABASE had begun at the target, so the restore has completed it.
         problem: {$ref: "#/components/schemas/Reason"}
 
     RestorePlan:

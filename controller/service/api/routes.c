@@ -53,7 +53,7 @@ const struct route routes[] = {
     {"POST", CLUSTER "/backups/run", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, "task full"},
     {"POST", CLUSTER "/backups/off", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},
     {"POST", CLUSTER "/restore", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0,
-     "target beside node backup timeline repository source confirmed force dry_run"},
+     "target beside node backup timeline repository source confirmed force dry_run in_place staging"},
     {"POST", CLUSTER "/restore/confirm", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, "id"},
     {"POST", CLUSTER "/restore/cancel", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},
     {"POST", CLUSTER "/restore/release", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},

@@ -75,6 +75,27 @@ static void list_segment(char *listing, struct position start, const char *suffi
     (void)text_format(listing + strlen(listing), 100, "%.16s/%s%s\n", name, name, suffix);
 }
 
+/* From paths on lines, as pgBackRest would list the archive and then each directory. */
+static void read_segments(const char *paths)
+{
+    json_t *top = json_object(), *files = json_object();
+    char *copy = strdup(paths), *rest = NULL;
+    for (char *path = strtok_r(copy, "\n", &rest); path != NULL; path = strtok_r(NULL, "\n", &rest)) {
+        (void)json_object_setn_new(top, path, strcspn(path, "/"), json_object());
+        if (strchr(path, '/') != NULL) {
+            (void)json_object_set_new(files, strchr(path, '/') + 1, json_object());
+        }
+    }
+    catalog_read_directories(&catalog, top);
+    catalog_add_segments(&catalog, files);
+    for (size_t i = 0; i < catalog.n_directories; i++) {
+        catalog.directories[i].state = DIRECTORY_LISTED;
+    }
+    json_decref(top);
+    json_decref(files);
+    free(copy);
+}
+
 /* @segments has TIMELINE:NUMBER for each. */
 static void archive(const char *segments)
 {
@@ -85,7 +106,7 @@ static void archive(const char *segments)
                      (struct position){timeline, strtoul(rest + 1, &rest, 10) * catalog.segment_bytes},
                      "-0a1b.zst");
     }
-    catalog_read_segments(&catalog, listing);
+    read_segments(listing);
 }
 
 static void expect_missing(uint64_t from, const char *expected)
@@ -188,19 +209,19 @@ static void test_only_complete_segments_count(void **state)
 {
     (void)state;
     read_backups(DATABASES, json_array());
-    catalog_read_segments(&catalog, "0000000100000000\n"
-                                    "0000000100000000/000000010000000000000009-0a1b.zst\n"
-                                    "0000000100000000/000000010000000000000002.00000028.backup\n"
-                                    "0000000100000000/000000010000000000000003.partial-0a1b.zst\n"
-                                    "0000000100000000/000000010000000000000004-0a1b.zst.pgbackrest.tmp\n"
-                                    "0000000100000000/000000010000000000000100-0a1b.zst\n"
-                                    "0000000100000000/00000001000000000000005-0a1b.zst\n\n"
-                                    "00000002.history\n"
-                                    "0000000100000000/000000010000000000000001-0a1b");
+    read_segments("0000000100000000\n"
+                  "0000000100000000/000000010000000000000009-0a1b.zst\n"
+                  "0000000100000000/000000010000000000000002.00000028.backup\n"
+                  "0000000100000000/000000010000000000000003.partial-0a1b.zst\n"
+                  "0000000100000000/000000010000000000000004-0a1b.zst.pgbackrest.tmp\n"
+                  "0000000100000000/000000010000000000000100-0a1b.zst\n"
+                  "0000000100000000/00000001000000000000005-0a1b.zst\n\n"
+                  "00000002.history\n"
+                  "0000000100000000/000000010000000000000001-0a1b");
     assert_int_equal(catalog.n_segments, 2);
-    assert_int_equal(catalog.segments[0].lsn, 16 * MB);
-    assert_int_equal(catalog.segments[1].lsn, 9 * (16 * MB));
-    catalog_read_segments(&catalog, "");
+    assert_int_equal(catalog.segments[0].start.lsn, 16 * MB);
+    assert_int_equal(catalog.segments[1].start.lsn, 9 * (16 * MB));
+    read_segments("");
     catalog_read_history(&catalog, 1, "");
     assert_int_equal(catalog_find_end(&catalog), 0);
     expect_missing(16 * MB + 40, "000000010000000000000001");
@@ -217,9 +238,58 @@ static void test_a_history_file(void **state)
         assert_int_equal(catalog.forks[i].timeline, expected[i].timeline);
         assert_int_equal(catalog.forks[i].lsn, expected[i].lsn);
     }
-    assert_true(history_is_of_restore("1\t0/30000A0" PROMOTED "\n2\t0/5000000\tat restore point \"x\"\n"));
-    assert_false(history_is_of_restore("1\t0/30000A0\tbefore LSN 0/30000A0\n\n2\t0/5000000" PROMOTED));
-    assert_false(history_is_of_restore(""));
+    assert_int_equal(history_find_parent("1\t0/30000A0" PROMOTED "\n2\t0/5000000\tbefore LSN\n").lsn,
+                     0x5000000);
+    assert_int_equal(history_find_parent("# comment\n").timeline, 0);
+}
+
+static void test_a_restore_that_stops_before_the_timeline_that_it_follows(void **state)
+{
+    (void)state;
+    read_backup("000000010000000000000004", "000000010000000000000004", "0/4000158");
+    catalog_read_history(&catalog, 3, "1\t0/50000A0" PROMOTED "2\t0/3000100\tafter LSN\n");
+    assert_false(catalog_is_in_history(&catalog, catalog.backups));
+    assert_int_equal(catalog.n_forks, 2);
+}
+
+static void test_wal_that_is_known_or_damaged_is_a_gap_at_the_end_too(void **state)
+{
+    (void)state;
+    read_backup("000000010000000000000002", "000000010000000000000002", "0/2000158");
+    catalog_read_history(&catalog, 1, "");
+    archive("1:2 1:3");
+    catalog.known_end = 0x4000000;
+    assert_true(catalog_is_usable(&catalog, catalog.backups));
+    catalog.known_end = 0x4000028;
+    assert_false(catalog_is_usable(&catalog, catalog.backups));
+    catalog.known_end = 0;
+    catalog_shun(&catalog, 0x3000000);
+    assert_false(catalog_is_usable(&catalog, catalog.backups));
+    expect_missing(0x2000000, "000000010000000000000003");
+}
+
+static void test_only_the_wanted_directories_of_the_history_are_listed(void **state)
+{
+    json_t *top = parse(
+        "{'0000000100000000': {}, '0000000100000001': {}, '0000000100000002': {},"
+        " '0000000200000001': {}, '0000000200000002': {}, '0000000200000004': {}, '00000002.history': {}}");
+    char wanted[PHRASE_SIZE] = "";
+    (void)state;
+    read_backup("000000010000000000000002", "000000010000000000000002", "0/2000158");
+    catalog_read_history(&catalog, 2, "1\t1/50000A0" PROMOTED);
+    catalog_read_directories(&catalog, top);
+    expect_missing(0x2000000, "000000020000000300000000");
+    assert_int_equal(catalog_find_end(&catalog), UINT64_C(5) << 32);
+    catalog_want(&catalog, 0x100000000, 0x200000000);
+    for (const struct directory *it = catalog.directories; it < catalog.directories + catalog.n_directories;
+         it++) {
+        if (it->state == DIRECTORY_WANTED) {
+            text_join(wanted, sizeof wanted, " ",
+                      PHRASE("%u:%u", it->start.timeline, (unsigned)(it->start.lsn >> 32)));
+        }
+    }
+    assert_string_equal(wanted, "1:1 2:1 2:2");
+    json_decref(top);
 }
 
 static void test_a_gap_at_a_failover(void **state)
@@ -310,7 +380,7 @@ static void draw_archive(struct model *model, unsigned *seed)
                          model->has[timeline][i] ? "-0a1b.zst" : ".partial-0a1b.zst");
         }
     }
-    catalog_read_segments(&catalog, listing);
+    read_segments(listing);
 }
 
 static void test_random_archives_agree_with_the_model(void **state)
@@ -356,6 +426,9 @@ int main(void)
         TEST(test_an_older_backup_tells_the_segment_size_if_the_newest_cannot),
         TEST(test_only_complete_segments_count),
         TEST(test_a_history_file),
+        TEST(test_a_restore_that_stops_before_the_timeline_that_it_follows),
+        TEST(test_wal_that_is_known_or_damaged_is_a_gap_at_the_end_too),
+        TEST(test_only_the_wanted_directories_of_the_history_are_listed),
         TEST(test_a_gap_at_a_failover),
         TEST(test_a_backup_after_the_target_of_a_restore_is_of_another_history),
         TEST(test_random_archives_agree_with_the_model),

@@ -1,0 +1,166 @@
+/* The record of a CREATE TABLESPACE names the directory of the node's own tablespace. So pg_tblspc is read-only during
+ * replay, which stops there. The record is then replayed without its location, and finds a link to another one. */
+#include <errno.h>
+#include <inttypes.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "agent/backup/scratch.h"
+#include "agent/backup/seek.h"
+#include "agent/worker/places.h"
+#include "agent/worker/wal.h"
+#include "base/json_stream.h"
+#include "base/memory.h"
+
+#define DETOUR(scratch, ...) TEXT("%s/" DETOUR_DIRECTORY "/%s", (scratch)->home, TEXT(__VA_ARGS__))
+#define ORIGINAL_PREFIX      "record-"
+
+void detour_histories(struct job *job, const struct scratch *scratch, const struct plan *plan)
+{
+    const struct survey *survey = &plan->survey;
+    const uint32_t archived = timelines_find_newest(survey, UINT32_MAX),
+                   own = survey->own != NULL || json_is_true(json_object_get(job->arguments, "staging"))
+                             ? (uint32_t)json_count_at(job->arguments, "cluster_timeline")
+                             : 0;
+    job_require(job, mkdir(SCRATCH_FILE(scratch, DETOUR_DIRECTORY), 0700) == 0 || errno == EEXIST, "write to",
+                scratch->home);
+    for (uint32_t timeline = survey->timeline; timeline <= archived || timeline <= own; timeline++) {
+        const char *path = DETOUR(scratch, "%08" PRIX32 ".history", timeline);
+        job_require(job, file_replace(path, timeline == survey->timeline ? survey->history : "", false),
+                    "write", path);
+    }
+    /* If a timeline's first segment cannot be fetched, PostgreSQL goes on with the abandoned WAL of an earlier one. */
+    for (size_t i = 1; i < survey->catalog.n_forks; i++) {
+        char name[WAL_FILE_SIZE];
+        const struct position fork = survey->catalog.forks[i];
+        if (timelines_find(survey, fork.timeline) != NULL) { /* The restored server keeps these files. */
+            char *text = timelines_read_history(job, survey, fork.timeline);
+            job_require(job,
+                        file_replace(DETOUR(scratch, "%08" PRIX32 ".history", fork.timeline), text, false),
+                        "write to", scratch->home);
+            free(text);
+        }
+        (void)catalog_name_segment(&survey->catalog, fork.lsn, name);
+        for (uint32_t timeline = plan->backup->first.timeline; timeline < fork.timeline; timeline++) {
+            const char *path = DETOUR(scratch, "%08" PRIX32 "%s" DETOUR_BARRED, timeline, name + 8);
+            job_require(job, file_replace(path, "", false), "write", path);
+        }
+    }
+}
+
+/* The attempt that has failed has made PostgreSQL's directory there, unless the node has it. */
+static void clean_location(struct job *job, const char *link, const char *location, int64_t began_ms)
+{
+    struct names names;
+    struct stat status;
+    (void)directory_list(location, &names);
+    for (size_t i = 0; i < names.n && !path_is_same(location, TEXT("%s/%s", job->place, link)); i++) {
+        const char *path = TEXT("%s/%s", location, names.list[i]);
+        if (starts_with(names.list[i], "PG_") && stat(path, &status) == 0 &&
+            status.st_mtime >= began_ms / 1000) {
+            (void)rmdir(path);
+        }
+    }
+    names_release(&names);
+}
+
+bool detour_tablespace(struct job *job, struct scratch *scratch, struct plan *plan, uint64_t lsn,
+                       int64_t began_ms)
+{
+    struct wal_record record;
+    char location[WAL_HEAD_BYTES], place[PATH_MAX], name[WAL_FILE_SIZE];
+    unsigned char changed[WAL_HEAD_BYTES];
+    const struct catalog *catalog = &plan->survey.catalog;
+    const uint64_t bytes = catalog->segment_bytes;
+    const char *original = DETOUR(scratch, ORIGINAL_PREFIX "%016" PRIX64, lsn);
+    const uint32_t oid = !path_exists(original) && seek_record(job, &plan->survey, lsn, &record)
+                             ? wal_record_unplace(&record, location, changed)
+                             : 0;
+    if (oid == 0 || *location != '/') {
+        return false;
+    }
+    const char *link = TEXT("pg_tblspc/%" PRIu32, oid), *path = TEXT("%s/%s", scratch->data, link);
+    clean_location(job, link, location, began_ms);
+    /* A later record may drop it, so a location that is gone is no reason to give up. */
+    (void)scratch_place_tablespace(job, scratch, oid,
+                                   path_exists(location) || scratch->use != SCRATCH_RESTORE
+                                       ? location
+                                       : dirname(TEXT("%s", scratch->home)),
+                                   place);
+    job_require(job,
+                (symlink(place, path) == 0 || errno == EEXIST) &&
+                    (mkdir(place, 0700) == 0 || errno == EEXIST) && path_sync(dirname(TEXT("%s", path))) &&
+                    path_sync(dirname(TEXT("%s", place))),
+                "create", place);
+    for (uint64_t start = lsn - lsn % bytes; start < record.end; start += bytes) {
+        const char *file = DETOUR(scratch, "%s", catalog_name_segment(catalog, start, name));
+        unsigned char *segment = allocate(bytes);
+        if (file_read_at(file, 0, segment, bytes) != (long)bytes) {
+            const unsigned char *fetched = seek_fetch(job, &plan->survey, start);
+            job_require(job, fetched != NULL, "fetch", name);
+            (void)memcpy(segment, fetched, bytes);
+        }
+        wal_scan_overwrite(segment, start, bytes, lsn, changed, record.length);
+        job_require(job, file_replace_bytes(file, segment, bytes), "write", file);
+        free(segment);
+    }
+    job_require(job, file_replace_bytes(original, record.head, record.length), "write", original);
+    return true;
+}
+
+/* The new timeline begins with a copy of a segment, which goes into the archive. */
+static void put_back(struct job *job, const struct scratch *scratch, const char *original, struct position at,
+                     uint64_t bytes)
+{
+    unsigned char record[WAL_HEAD_BYTES], *segment = allocate(bytes);
+    char name[SEGMENT_NAME_SIZE];
+    const long length = file_read_at(original, 0, record, sizeof record);
+    const uint64_t first = at.lsn - at.lsn % bytes;
+    job_require(job, length > 0, "read", original);
+    for (uint64_t start = first; start <= first + bytes; start += bytes) {
+        const char *path = TEXT("%s/pg_wal/%s", scratch->data,
+                                wal_segment_name(&(struct wal){.segment_bytes = bytes},
+                                                 (struct position){at.timeline, start}, name));
+        if (file_read_at(path, 0, segment, bytes) == (long)bytes) {
+            wal_scan_overwrite(segment, start, bytes, at.lsn, record, (size_t)length);
+            job_require(job, file_replace_bytes(path, segment, bytes), "write", path);
+        }
+    }
+    free(segment);
+}
+
+void detour_end(struct job *job, const struct scratch *scratch, uint64_t segment_bytes, uint32_t timeline)
+{
+    struct names names;
+    char place[PATH_MAX];
+    (void)directory_list(SCRATCH_FILE(scratch, DETOUR_DIRECTORY), &names);
+    for (size_t i = 0; i < names.n; i++) {
+        if (starts_with(names.list[i], ORIGINAL_PREFIX) && strchr(names.list[i], '.') == NULL) {
+            put_back(job, scratch, DETOUR(scratch, "%s", names.list[i]),
+                     (struct position){timeline, strtoull(names.list[i] + strlen(ORIGINAL_PREFIX), NULL, 16)},
+                     segment_bytes);
+        }
+    }
+    names_release(&names);
+    /* DROP TABLESPACE has emptied the directory, and could not remove the link. */
+    places_list_links(scratch->data, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        struct names entries = {0};
+        const char *link = TEXT("%s/%s", scratch->data, names.list[i]);
+        bool is_used =
+            !link_read(scratch->data, names.list[i], place) || strcmp(names.list[i], "pg_wal") == 0;
+        (void)directory_list(link, &entries);
+        for (size_t e = 0; e < entries.n; e++) {
+            is_used |= starts_with(entries.list[e], TEXT("PG_%u_", job->version));
+        }
+        if (!is_used) {
+            places_clear_link(job, scratch->data, names.list[i]);
+            job_require(job, unlink(link) == 0, "remove", link);
+        }
+        names_release(&entries);
+    }
+    names_release(&names);
+}

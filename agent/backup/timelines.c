@@ -1,0 +1,131 @@
+/* Which timeline was the cluster's at which time (cluster/tenure.h). */
+#include <stdlib.h>
+#include <string.h>
+
+#include "agent/backup/pgbackrest.h"
+#include "agent/backup/survey.h"
+#include "agent/worker/listing.h"
+#include "base/json_each.h"
+#include "base/json_stream.h"
+#include "base/memory.h"
+
+static int compare(const void *left, const void *right)
+{
+    const struct tenure *a = left, *b = right;
+    return (a->from_ms > b->from_ms) - (a->from_ms < b->from_ms);
+}
+
+/* An agent completes what the leader has noted, so a tenure may have two names. */
+static void add(struct survey *survey, const char *name)
+{
+    struct tenure new, *it = survey->tenures;
+    if (name == NULL || !tenure_parse(name, &new) || new.kind == TENURE_FOREIGN) {
+        return;
+    }
+    while (it < survey->tenures + survey->n_tenures &&
+           (it->timeline != new.timeline || it->from_ms != new.from_ms)) {
+        it++;
+    }
+    survey->n_tenures += it == survey->tenures + survey->n_tenures;
+    if (it->parent <= new.parent && it->fingerprint <= new.fingerprint) {
+        *it = new;
+    }
+}
+
+const char *timelines_name_foreign(uint32_t timeline, char ret_name[TENURE_NAME_SIZE])
+{
+    return tenure_format(&(struct tenure){.timeline = timeline, .kind = TENURE_FOREIGN}, ret_name);
+}
+
+static bool is_foreign(const struct survey *survey, uint32_t timeline)
+{
+    return timelines_find(survey, timeline) == NULL &&
+           json_object_get(survey->top, timelines_name_foreign(timeline, (char[TENURE_NAME_SIZE]){0})) !=
+               NULL;
+}
+
+const struct tenure *timelines_find(const struct survey *survey, uint32_t timeline)
+{
+    const struct tenure *found = NULL;
+    for (const struct tenure *it = survey->tenures; it < survey->tenures + survey->n_tenures; it++) {
+        found = it->timeline == timeline && (found == NULL || it->kind != TENURE_FOUND) ? it : found;
+    }
+    return found;
+}
+
+uint32_t timelines_find_newest(const struct survey *survey, uint32_t limit)
+{
+    const char *name;
+    json_t *file;
+    uint32_t found = 1;
+    json_object_foreach(survey->top, name, file)
+    {
+        const uint32_t timeline = (uint32_t)strtoul(TEXT("%.8s", name), NULL, 16);
+        found = timeline > found && timeline <= limit ? timeline : found;
+    }
+    for (const struct tenure *it = survey->tenures; it < survey->tenures + survey->n_tenures; it++) {
+        found = it->timeline > found && it->timeline <= limit ? it->timeline : found;
+    }
+    return found;
+}
+
+uint32_t timelines_find_newest_own(const struct survey *survey, uint32_t limit)
+{
+    uint32_t found = timelines_find_newest(survey, limit);
+    while (found > 1 && is_foreign(survey, found)) {
+        found = timelines_find_newest(survey, found - 1);
+    }
+    return found;
+}
+
+void timelines_read(const struct job *job, struct survey *survey)
+{
+    const char *name;
+    json_t *file, *known = json_object_get(survey->own, "timelines");
+    const uint32_t own = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
+                                     survey->catalog.system_identifier &&
+                                 !json_is_true(json_object_get(job->arguments, "staging"))
+                             ? (uint32_t)json_count_at(job->arguments, "cluster_timeline")
+                             : 0;
+    survey->tenures =
+        allocate((json_object_size(survey->top) + json_array_size(known) + 1) * sizeof(struct tenure));
+    json_object_foreach(survey->top, name, file)
+    {
+        add(survey, name);
+    }
+    JSON_EACH (item, known) {
+        add(survey, json_string_value(item));
+    }
+    qsort(survey->tenures, survey->n_tenures, sizeof(struct tenure), compare);
+    survey->present = own != 0 && survey->own != NULL ? own
+                      : own == 0 && survey->n_tenures > 0
+                          ? survey->tenures[survey->n_tenures - 1].timeline
+                          : timelines_find_newest_own(survey, own != 0 ? own : UINT32_MAX);
+}
+
+/* The file may be lost, be damaged, or be that of another server. So it is only read if there is no tenure. */
+char *timelines_read_history(struct job *job, const struct survey *survey, uint32_t timeline)
+{
+    enum { LINE_SIZE = 80 };
+    size_t n = 0;
+    const struct tenure **line = allocate((survey->n_tenures + 1) * sizeof(struct tenure *));
+    for (; (line[n] = timelines_find(survey, timeline)) != NULL && line[n]->parent != 0; n++) {
+        timeline = line[n]->parent;
+    }
+    char *start = json_object_get(survey->top, HISTORY_FILE(timeline)) == NULL
+                      ? strdup("")
+                      : pgbackrest_read(
+                            job, &survey->repository,
+                            ARGUMENTS("repo-get", TEXT("archive/%s/%s/%s", survey->repository.stanza,
+                                                       survey->catalog.archive_id, HISTORY_FILE(timeline))));
+    const size_t size = strlen(start) + n * LINE_SIZE + 1;
+    char *text = text_format(allocate(size), size, "%s", start), lsn[LSN_TEXT_SIZE];
+    while (n-- > 0) {
+        text_append(
+            text, size, "%" PRIu32 "\t%s\t%s\n", line[n]->parent, lsn_format(line[n]->fork, lsn, sizeof lsn),
+            line[n]->kind == TENURE_RESTORE ? "restored by pgregent" : "no recovery target specified");
+    }
+    free(start);
+    free((void *)line);
+    return text;
+}

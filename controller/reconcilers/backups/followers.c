@@ -1,0 +1,125 @@
+/* While one node makes the copy for a restore, each other node makes its own, so that it can stream as soon as the
+ * restored primary runs (agent/worker/prepared.h). A node whose copy fails or is late is cloned instead. */
+#include <string.h>
+
+#include "base/json_each.h"
+#include "controller/reconcilers/backups/internal.h"
+
+enum { ATTEMPTS_MAX = 6, GRACE_MS = MINUTE_MS, SURRENDER_MS = 5 * MINUTE_MS, IDLE_MS = 100 };
+
+nodeset followers_find(const struct core *core, const json_t *memo)
+{
+    nodeset nodes = 0;
+    JSON_EACH (name, json_object_get(memo, "followers")) {
+        const uint32_t node = record_find(&core->record, json_is_string(name) ? json_string_value(name) : "");
+        nodes |= node != NO_NODE ? NODE_BIT(node) : 0;
+    }
+    return nodes;
+}
+
+static const json_t *find_task(const struct backups *backups, const struct core *core, const json_t *memo,
+                               uint32_t node)
+{
+    return backups_find_task(backups, core, node, SLOT_COPY, json_count_at(memo, "id"));
+}
+
+bool followers_is_prepared(const json_t *task)
+{
+    return json_text_is(task, "state", "done") &&
+           json_flag_at(json_object_get(task, "result"), "is_prepared");
+}
+
+uint32_t followers_find_awaited(const struct backups *backups, const struct core *core, const json_t *memo)
+{
+    const int64_t ready_ms = json_time_at(memo, "ready_ms");
+    if (core->wall_ms > ready_ms + (ready_ms - json_time_at(memo, "time_ms")) + GRACE_MS) {
+        return NO_NODE;
+    }
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const json_t *task = find_task(backups, core, memo, i);
+        if ((followers_find(core, memo) & NODE_BIT(i)) != 0 && backups_ask_agent(backups, core, i) != NULL &&
+            !followers_is_prepared(task) && !json_text_is(task, "state", "failed") &&
+            backups->copies[i].attempts < ATTEMPTS_MAX) {
+            return i;
+        }
+    }
+    return NO_NODE;
+}
+
+void followers_start_copy(struct backups *backups, struct runner *runner, const json_t *memo, uint32_t node,
+                          json_t *more)
+{
+    const json_t *plan = json_object_get(memo, "plan");
+    json_t *arguments = json_pack(
+        "{s:s, s:I, s:b, s:b, s:b, s:s, s:s, s:I, s:I, s:I}", "kind", "copy", "id",
+        (json_int_t)json_count_at(memo, "id"), "beside", json_flag_at(memo, "beside"), "in_place",
+        json_flag_at(memo, "in_place"), "staging", json_flag_at(memo, "staging"), "to",
+        json_text_at(plan, "to"), "backup", json_text_at(plan, "backup"), "timeline",
+        (json_int_t)json_count_at(plan, "timeline"), "end_lsn", (json_int_t)json_count_at(plan, "end_lsn"),
+        "marked_ms", (json_int_t)json_count_at(memo, "marked_ms"));
+    (void)json_object_update_new(arguments, more);
+    const bool surrenders =
+        json_flag_at(memo, "in_place") && backups->copies[node].surrendered != json_count_at(memo, "id");
+    (void)json_object_set_new(arguments, "surrenders", json_boolean(surrenders));
+    backups_call(backups, runner, node, memo, surrenders ? AGENT_RESTORE : "start", arguments,
+                 surrenders ? SURRENDER_MS : CALL_MS);
+}
+
+bool followers_note_surrender(struct backups *backups, const struct runner *runner, const json_t *memo,
+                              uint32_t node)
+{
+    const bool has_surrendered =
+        runner->job.code == ERR_OK && json_flag_at(runner->job.arguments, "surrenders");
+    if (has_surrendered) {
+        backups->copies[node].surrendered = json_count_at(memo, "id");
+    }
+    return has_surrendered;
+}
+
+static void step(void *self, const struct core *core)
+{
+    struct backups *backups = self;
+    struct runner *runner = &backups->followers;
+    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    json_t *fork =
+        json_text_is(memo, "state", "ready") ? json_object_get(json_object_get(memo, "copy"), "fork") : NULL;
+    if (runner->has_result && !followers_note_surrender(backups, runner, memo, runner->stage)) {
+        backups->copies[runner->stage].due_ms = core->now_ms + HEARD_WITHIN_MS;
+        backups->copies[runner->stage].attempts++;
+    }
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const json_t *task = find_task(backups, core, memo, i);
+        const bool is_idle =
+            task == NULL || json_text_is(task, "state", "interrupted") ||
+            (json_text_is(task, "state", "done") && fork != NULL && !followers_is_prepared(task));
+        if ((followers_find(core, memo) & NODE_BIT(i)) != 0 && backups_ask_agent(backups, core, i) != NULL &&
+            is_idle && core->now_ms >= backups->copies[i].due_ms &&
+            backups->copies[i].attempts < ATTEMPTS_MAX) {
+            runner->stage = i;
+            followers_start_copy(backups, runner, memo, i,
+                                 json_pack("{s:b, s:O*}", "follows", true, "fork", fork));
+            return;
+        }
+    }
+    runner_retry_after(runner, IDLE_MS);
+}
+
+static void reset(void *self, bool is_continued)
+{
+    struct backups *backups = self;
+    (void)is_continued;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        backups->copies[i].attempts = 0;
+        backups->copies[i].due_ms = 0;
+    }
+}
+
+static uint64_t find_mark(const void *self, const struct core *core)
+{
+    const json_t *memo = backups_memo(self, core, RESTORE_MEMO);
+    return json_text_is(memo, "state", "copying") || json_text_is(memo, "state", "ready")
+               ? json_count_at(memo, "serial")
+               : 0;
+}
+
+const struct operation followers_operation = {.mark = find_mark, .reset = reset, .step = step};
