@@ -12,6 +12,8 @@
     X(PROVE_EVERY, "prove-every", "TIME", "between test restores, or 0 for none; default: 7d")               \
     X(FULL, "full", "", "copy all files, and not only those changed since the last full backup")             \
     X(BESIDE, "beside", "", "only start a read-only copy, and leave the cluster alone")                      \
+    X(IN_PLACE, "in-place", "", "stop the cluster and overwrite its data, if there is no room for a copy")   \
+    X(STAGING, "staging", "", "fill this cluster from another's repository, and never write to that")        \
     X(BACKUP, "backup", "LABEL", "start from this backup; default: the newest before the target")            \
     X(TIMELINE, "timeline", "NUMBER", "follow this timeline; default: the cluster's at that time")           \
     X(CONFIRM, "confirm", "", "replace the cluster's data by the copy that is waiting")

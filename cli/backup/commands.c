@@ -76,7 +76,8 @@ const struct command backup_commands[] = {
      .find_omission = in_change,
      .options = OPTIONS(
          {OPTION_TO, "a time with its zone, an LSN, name:RESTORE_POINT or latest", "--to TARGET"},
-         USE(BESIDE), USE_AS(NODE, "where to make the copy; default: a standby"), USE(BACKUP), USE(TIMELINE),
+         USE(BESIDE), USE(IN_PLACE), USE(STAGING), USE_AS(NODE, "where to make the copy; default: a standby"),
+         USE(BACKUP), USE(TIMELINE),
          USE_AS(REPO, "this repository instead of the cluster's, as on new hosts"), USE(REPO_CONFIG),
          USE(STANZA), USE_AS(FORCE, "even if the backups are those of another cluster, which is gone"),
          USE_AS(DRY_RUN, "only check that the target can be restored"),
@@ -88,6 +89,7 @@ const struct command backup_commands[] = {
      .more =
          "One node first restores a copy beside its own data, while the cluster keeps serving. You can query that copy,\n"
          "and try another --to. Only after your confirmation does it replace the data of all nodes, which is kept.\n"
+         "With --in-place, the cluster is down for the whole restore, you cannot check a copy first, and no data is kept.\n"
          "The leader does the work: if you interrupt the command, run it without options to follow the rest.",
      .takes_any_text = true},
     {0},

@@ -120,8 +120,9 @@ static int read_options(const struct cli *cli, const char *stanza, json_t *optio
 static json_t *define(const struct cli *cli, const json_t *present, struct error *err)
 {
     const char *stanza = cli->options[OPTION_STANZA] != NULL ? cli->options[OPTION_STANZA]
-                         : present != NULL                   ? text_of(present, "stanza")
-                                                             : cli->arguments[0];
+                         : present != NULL && cli->options[OPTION_STAGING] == NULL
+                             ? text_of(present, "stanza")
+                             : cli->arguments[0];
     json_t *options = json_object(), *before = keep_json(repository_list_options(present));
     if (read_options(cli, stanza, options, err) != ERR_OK) {
         json_decref(options);

@@ -1,6 +1,7 @@
 /* `pgregent restore`. The leader does the work, so interrupting the command stops nothing. */
 #include <string.h>
 
+#include "base/container.h"
 #include "base/problem_json.h"
 #include "cli/backup/internal.h"
 #include "cli/operation.h"
@@ -23,12 +24,13 @@ static bool is_in(const json_t *restore, const char *state)
 static const char *describe_step(const json_t *restore, const char *before, char ret_line[PHRASE_SIZE])
 {
     const char *node = text_of(restore, "node");
-    return is_in(restore, "stopping") ? "stopping the cluster"
+    return is_in(restore, "stopping")
+               ? (is_set(restore, "in_place") && *before != '\0' ? NULL : "stopping the cluster")
            : is_in(restore, "installing")
                ? text_format(ret_line, PHRASE_SIZE, "replacing the data of %s", node)
            : is_in(restore, "promoting") ? text_format(ret_line, PHRASE_SIZE, "making %s the primary", node)
            : is_in(restore, "undoing")   ? "starting the old cluster again"
-           : is_in(restore, "copying") && *before != '\0'
+           : is_in(restore, "copying") && *before != '\0' && !is_set(restore, "in_place")
                ? "a failover has outdated the copy, so it is made again"
                : NULL;
 }
@@ -86,19 +88,47 @@ static int follow(struct cli *cli, int64_t id, json_t **ret_cluster)
 
 /* --- What the operator is told */
 
-static void show_plan(const json_t *plan)
+static void show_plan(const struct cli *cli, const json_t *plan, bool is_begun)
 {
-    say("%s %s the backup %s", text_of(plan, "node"), is_set(plan, "dry_run") ? "would restore" : "restores",
+    say("%s %s the backup %s", text_of(plan, "node"), is_begun ? "restores" : "would restore",
         text_of(plan, "backup"));
     say_size(stdout, " (", number_of(plan, "size_bytes"));
-    say(") beside its own data, and replay%s timeline %lld up to %s\n", is_set(plan, "dry_run") ? "" : "s",
+    say(") %s its own data, and replay%s timeline %lld up to %s\n",
+        cli->options[OPTION_IN_PLACE] != NULL ? "over" : "beside", is_begun ? "s" : "",
         (long long)number_of(plan, "timeline"),
         strcmp(text_of(plan, "target"), "latest") == 0 ? "the end of the archive" : text_of(plan, "target"));
+    if (cli->options[OPTION_STAGING] != NULL) {
+        say("Nothing is written to %s. Subscriptions in the restored data are disabled.\n",
+            text_of(plan, "location"));
+    } else if (offer_is_elsewhere() && cli->options[OPTION_BESIDE] == NULL) {
+        say("The restored cluster archives to this repository, in place of any archive_command that it has now.\n");
+        say_hint(stdout,
+                 "Afterwards, choose how long backups stay with \"pgregent backup setup --keep DAYS\".");
+    }
+    if (cli->options[OPTION_IN_PLACE] != NULL) {
+        say("The cluster stops first, and is down until the restore ends. The standbys' data is overwritten at once, and the\n"
+            "primary's when the restore has succeeded. Only the repository can undo that.\n");
+    }
     (void)fflush(stdout);
+    if (!is_begun && starts_with(text_of(plan, "target"), "name:")) {
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = "only the replay shows whether that restore point exists"));
+    }
     if (is_set(plan, "is_archive_behind")) {
         say_problem(stderr, "warning",
                     PROBLEM(.message = "the primary has WAL that it could not archive",
                             .detail = "A restore cannot reach those commits."));
+    }
+}
+
+static void warn_of_dropped(const json_t *restore)
+{
+    JSON_EACH (name, json_object_get(restore, "dropped_databases")) {
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = PHRASE(
+                                "the database \"%s\" was being dropped at the target, and cannot be used",
+                                json_is_string(name) ? json_string_value(name) : ""),
+                            .hint = "If you need it, choose an earlier target."));
     }
 }
 
@@ -108,12 +138,31 @@ static void show_copy(const json_t *restore)
     if (*text_of(restore, "last_commit") != '\0') {
         say("; its last commit is from %s", text_of(restore, "last_commit"));
     }
-    say("\nTo query it, run on %s:\n    runuser -u postgres -- psql -h %s -p %lld\n",
-        text_of(restore, "node"), text_of(restore, "socket_dir"), (long long)number_of(restore, "port"));
+    say("\nTo query it, run %s %s:\n    %spsql -h %s -p %lld\n",
+        container_is_here() ? "in the container" : "on", text_of(restore, "node"),
+        container_is_here() ? "" : "runuser -u postgres -- ", text_of(restore, "socket_dir"),
+        (long long)number_of(restore, "port"));
     (void)fflush(stdout);
 }
 
 /* --- The steps */
+
+/* A restore in place has no later moment at which to ask. */
+static int confirm_in_place(struct cli *cli, const char *target)
+{
+    json_t *plan = NULL;
+    if (!is_interactive(cli)) {
+        return complain(EXIT_USAGE,
+                        "--in-place overwrites the cluster's data: pass --yes, or run it on a terminal");
+    }
+    int exit_code = ask(cli, &plan, "", "%s&dry_run=true", target);
+    if (exit_code == EXIT_DONE) {
+        show_plan(cli, plan, false);
+        exit_code = ask_to_continue();
+    }
+    json_decref(plan);
+    return exit_code;
+}
 
 static int begin(struct cli *cli, int64_t *ret_id)
 {
@@ -124,33 +173,32 @@ static int begin(struct cli *cli, int64_t *ret_id)
                  {OPTION_NODE, "node"},
                  {OPTION_BACKUP, "backup"},
                  {OPTION_TIMELINE, "timeline"}},
-      flags[] = {{OPTION_BESIDE, "beside"},
-                 {OPTION_YES, "confirmed"},
-                 {OPTION_FORCE, "force"},
-                 {OPTION_DRY_RUN, "dry_run"}};
+      flags[] = {{OPTION_BESIDE, "beside"},   {OPTION_YES, "confirmed"},     {OPTION_FORCE, "force"},
+                 {OPTION_DRY_RUN, "dry_run"}, {OPTION_IN_PLACE, "in_place"}, {OPTION_STAGING, "staging"}};
+    const bool asks_first = cli->options[OPTION_IN_PLACE] != NULL && cli->options[OPTION_YES] == NULL &&
+                            cli->options[OPTION_DRY_RUN] == NULL;
     char target[2048];
     json_t *plan = NULL;
     (void)text_format(target, sizeof target, "/v1/clusters/%s/restore", cli->arguments[0]);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         target_add(target, sizeof target, texts[i].name, cli->options[texts[i].option]);
+    }
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         target_add(target, sizeof target, flags[i].name,
                    cli->options[flags[i].option] == NULL ? NULL : "true");
     }
     int exit_code = offer_repository(cli, target, sizeof target);
-    exit_code = exit_code == EXIT_DONE ? ask(cli, &plan, "", "%s", target) : exit_code;
-    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
-        show_plan(plan);
-        if (offer_is_elsewhere() && cli->options[OPTION_BESIDE] == NULL) {
-            say("The restored cluster archives to this repository, in place of any archive_command that it has now.\n");
-            say_hint(stdout,
-                     "Afterwards, choose how long backups stay with \"pgregent backup setup --keep DAYS\".");
-            (void)fflush(stdout);
-        }
+    exit_code = exit_code == EXIT_DONE && asks_first ? confirm_in_place(cli, target) : exit_code;
+    exit_code = exit_code == EXIT_DONE
+                    ? ask(cli, &plan, "", "%s%s", target, asks_first ? "&confirmed=true" : "")
+                    : exit_code;
+    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT && !asks_first) {
+        show_plan(cli, plan, !is_set(plan, "dry_run"));
     }
     if (exit_code == EXIT_DONE && is_set(plan, "dry_run") && !print_answer(cli, plan)) {
         say("nothing was changed (--dry-run)\n");
     }
-    if (exit_code == EXIT_REFUSED || is_set(plan, "dry_run")) {
+    if (exit_code == EXIT_REFUSED || exit_code == EXIT_USAGE || is_set(plan, "dry_run")) {
         offer_withdraw();
     }
     *ret_id = number_of(plan, "id");
@@ -284,14 +332,15 @@ static int finish(struct cli *cli, json_t **cluster)
     if (exit_code == EXIT_DONE && !print_answer(cli, json_object_get(*cluster, "restore"))) {
         const int64_t former = number_of(json_object_get(*cluster, "restore"), "former_timeline");
         show_readiness(*cluster, false);
-        if (former != 0) {
+        const bool has_backups = json_is_object(json_object_get(*cluster, "backups"));
+        if (former != 0 && has_backups) {
             say("To undo this restore, run \"pgregent restore %s --to latest --timeline %lld\".\n", name,
                 (long long)former);
         }
-        say_hint(
-            stdout,
-            "A new backup is being taken. When you no longer need the old data, run \"pgregent restore %s --release\".",
-            name);
+        if (!is_set(json_object_get(*cluster, "restore"), "in_place")) {
+            say_hint(stdout, "%sWhen you no longer need the old data, run \"pgregent restore %s --release\".",
+                     has_backups ? "A new backup is being taken. " : "", name);
+        }
     }
     return exit_code;
 }
@@ -327,9 +376,9 @@ static int release(struct cli *cli)
 
 static int check_usage(const struct cli *cli)
 {
-    static const enum option_id of_target[] = {OPTION_BESIDE,   OPTION_NODE,  OPTION_BACKUP,
-                                               OPTION_TIMELINE, OPTION_REPO,  OPTION_REPO_CONFIG,
-                                               OPTION_STANZA,   OPTION_FORCE, OPTION_DRY_RUN};
+    static const enum option_id of_target[] = {
+        OPTION_BESIDE, OPTION_NODE,  OPTION_BACKUP,  OPTION_TIMELINE, OPTION_REPO,   OPTION_REPO_CONFIG,
+        OPTION_STANZA, OPTION_FORCE, OPTION_DRY_RUN, OPTION_IN_PLACE, OPTION_STAGING};
     const char *const *options = cli->options, *name = cli->arguments[0];
     if (name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789_-")] != '\0') {
         return complain(EXIT_USAGE, "\"%s\" is not the name of a cluster; put a time with a blank in quotes",
@@ -339,6 +388,11 @@ static int check_usage(const struct cli *cli)
             (options[OPTION_RELEASE] != NULL) >
         1) {
         return complain(EXIT_USAGE, "give only one of --to, --confirm, --cancel and --release");
+    }
+    if (options[OPTION_BESIDE] != NULL &&
+        (options[OPTION_IN_PLACE] != NULL || options[OPTION_STAGING] != NULL)) {
+        return complain(EXIT_USAGE,
+                        "--beside leaves the cluster alone, so it excludes --in-place and --staging");
     }
     for (size_t i = 0; i < sizeof of_target / sizeof of_target[0]; i++) {
         if (options[of_target[i]] != NULL && options[OPTION_TO] == NULL) {
@@ -369,6 +423,7 @@ int run_restore(struct cli *cli)
         exit_code = follow(cli, id, &cluster);
         const json_t *restore = json_object_get(cluster, "restore");
         id = number_of(restore, "id");
+        warn_of_dropped(restore);
         exit_code = exit_code != EXIT_DONE    ? exit_code
                     : is_in(restore, "ready") ? offer_choice(cli, restore)
                                               : finish(cli, &cluster);
