@@ -84,6 +84,7 @@ def test_every_data_directory_is_emptied(site):
         wait_for(lambda machine=machine: not machine.path(f"{machine.data}/postmaster.pid").exists(), "it has stopped")
         machine.run(f"find {machine.data} -mindepth 1 -delete; systemctl start pgregent-agent")
     wait_for(lambda: site.cli(f"restore --to {target} --dry-run"), "the agents answer", every=0.5)
+    site.wait_status(lambda _: "restore_possible" in site.problems(), "status names the way out")
     assert "time" in site.cli(f"restore --to '{target.time:%F %T}'", expect=REFUSED)
     site.restore(target)
     site.check_routes()

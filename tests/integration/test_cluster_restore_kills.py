@@ -1,7 +1,7 @@
 """The leader and an agent are killed at each step of a restore, which must end in the restored cluster."""
 import pytest
 
-from lab.backups import WORKER, BackedUp, Shared, kill
+from lab.backups import WORKER, BackedUp, Shared, kill, read_ledger
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.sanitized, pytest.mark.timeout(600)]
@@ -71,8 +71,8 @@ def pass_moments(site):
     pytest.param(True, ["restore.sealed", "journal.half_out", "aside.moved_out", "aside.kept", "restore.moved",
                         "restore.installed"], id="installing"),
     pytest.param(True, ["journal.half_in"], id="moving"),  # The next worker completes that before its own steps.
-    pytest.param(False, ["journal.half_out", "aside.moved_out", "aside.kept", "clone.copied", "clone.installing"],
-                 id="cloning")])
+    pytest.param(False, ["scratch.filled", "scratch.replayed", "restore.prepared", "journal.half_out",
+                         "aside.moved_out", "aside.kept", "clone.adopted", "clone.installing"], id="following")])
 def test_the_leader_and_an_agent_with_its_worker(site, is_restoring, points):
     primary = site.wait_healthy()
     node = site.others(primary)[0]
@@ -82,6 +82,32 @@ def test_the_leader_and_an_agent_with_its_worker(site, is_restoring, points):
     begin(site, f"--to {target} --node {node.name} --yes")
     kill_at_each(site, victim, points)
     check_outcome(site, target, last)
+
+
+def test_a_copy_goes_on_after_a_boot_and_waits_for_the_repository(site):
+    node = site.others(site.wait_healthy())[-1]
+    arm_agent(site, node, "scratch.filled")
+    target, _ = pass_moments(site)
+    begin(site, f"--to {target} --node {node.name} --beside")
+    site.wait_stopped(node, "scratch.filled")
+    trace = f"{node.data}.pgregent/beside-{node.name}/data/trace"
+    node.path(trace).touch()  # pgBackRest would remove it.
+    with site.without_power(node):
+        pass
+    site.wait_state("ready")
+    assert node.path(trace).exists()
+
+    arm_agent(site, node, "scratch.filled")
+    begin(site, f"--to {target} --node {node.name} --beside")
+    site.wait_stopped(node, "scratch.filled")
+    site.arm(node, AGENT, None)
+    site.repository.directory.chmod(0)
+    node.run(f"pkill -CONT -x {WORKER}")
+    site.wait_status(lambda status: status["restore"]["phase"] == "waiting", "the copy waits")
+    site.repository.directory.chmod(0o750)
+    assert read_ledger(node, site.wait_state("ready")["port"]) == target.ids
+    site.cli("restore --cancel")
+    node.run(f"systemctl restart {AGENT}")
 
 
 @pytest.mark.parametrize("step", ["ready", "stopping", "stopped", "installed", "recorded", "promoting"])

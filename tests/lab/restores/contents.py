@@ -41,5 +41,5 @@ def list_tablespace_files(machine: Machine) -> set[str]:
 
 def list_copies(machine: Machine) -> list[str]:
     """The data directories beside the node's own, apart from those that restores have kept."""
-    found = machine.path(f"{machine.data}.pgregent").glob("*/base")
-    return [path.parent.name for path in found if not path.parent.name.startswith("before-restore-")]
+    found = machine.path(f"{machine.data}.pgregent").glob("*/data")
+    return [path.parent.name for path in found]

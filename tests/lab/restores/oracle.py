@@ -178,7 +178,7 @@ class Oracle:
 
     def _count_refusal(self, answer: dict, excuse: str) -> None:
         self.outcomes[f"refused: {answer.get('reason_code')} ({excuse or 'NO EXCUSE'})"] += 1
-        self.log(f"    refused: {answer.get('reason_code')}: {answer.get('message')}")
+        self.log(f"    refused: {answer.get('reason_code')}: {answer.get('message')}: {answer.get('detail')}")
         require(all(answer.get(key) for key in ("reason_code", "message", "hint")),
                 f"the refusal lacks a reason code, a message or a hint: {answer}")
 
