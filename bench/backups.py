@@ -1,24 +1,27 @@
 """What backups and restores cost, on hosts from `init`: ./dev bench backups [--scale N] [--runs N] [--only PART]
 
-The repository is a shared directory. The data is pgbench's, and its files are in memory.
+The repository is a shared directory. The data is pgbench's.
 
 backup   pgbench runs on the primary while a standby takes a full backup. In the control, the same host takes the same
          backup of an unrelated server with the same data, which uses the shared cores and nothing of the primary.
-restore  `pgregent restore` against `pgbackrest restore` and PostgreSQL's replay, with the same backup, target, host and
-         process-max. Each is timed until the first commit. It runs at the scale, and at a tenth of it.
+restore  `pgregent restore` against a tuned `pgbackrest restore` and PostgreSQL's replay, with the same backup and
+         target: on one host against `--beside`, and on all hosts at once against a restore of the cluster, until its
+         first commit. It runs at --restore-scale and at a tenth of that, with the servers' files on this machine's disk.
 archive  How fast the primary archives a backlog of pgbench's WAL to S3, with a round trip of 60 ms. The control
          pushes the same files one at a time, with pgBackRest's own defaults.
 """
 import argparse
+import concurrent.futures
 import contextlib
 import json
 import os
 import pathlib
 import select
+import shutil
 import statistics
 import sys
 import time
-from typing import Callable, Iterator
+from typing import Any, Callable, Iterator
 
 import psycopg2
 
@@ -33,7 +36,7 @@ from lab.repositories import SharedPath  # noqa: E402
 from lab.waits import wait_for  # noqa: E402
 
 CLIENTS, ALONE_S = 4, 5
-PROCESSES = min(os.cpu_count() or 1, 4)  # pgregent's choice for a restore.
+PROCESSES = min(os.cpu_count() or 1, 16)
 TRANSACTIONS_PER_SCALE = 200  # Their WAL is what a restore replays.
 POSTGRES = "cd /; setpriv --reuid postgres --regid postgres --init-groups env HOME=/var/lib/postgresql"
 PGBACKREST = "pgbackrest --config=/var/lib/pgregent-agent/pgbackrest.conf"
@@ -46,7 +49,9 @@ REFERENCE = """
     --type=time '--target={target}' --target-timeline=current --target-action=promote
 {postgres} {bin}/postgres -D {copy} --config-file={etc}/postgresql.conf --data-directory={copy} --port=5441 \
     --external-pid-file=/tmp/reference.pid --listen-addresses= --archive-mode=off --hot-standby=off \
-    --synchronous-standby-names= --default-transaction-read-only=off >/tmp/reference.log 2>&1 &
+    '--restore-command={pgbackrest} --stanza=main --pg1-path={copy} --archive-async --spool-path={copy}-spool \
+    --lock-path={copy}-lock --process-max={processes} --archive-get-queue-max=1GB archive-get %f %p' \
+    --shared-buffers=2GB --synchronous-standby-names= --default-transaction-read-only=off >/tmp/reference.log 2>&1 &
 until grep -qs '^ready' {copy}/postmaster.pid; do
     kill -0 $! || {{ cat /tmp/reference.log; exit 1; }}
     sleep 0.05
@@ -55,11 +60,22 @@ done
 """
 
 
+class MachineOnDisk(Machine):
+    """Six copies of 5 GB do not fit into memory."""
+
+    def __init__(self, lab: Lab, name: str, *arguments: Any, **options: Any) -> None:
+        directory = lab.directory / f"{name}-files"
+        directory.mkdir()
+        shutil.chown(directory, "postgres", "postgres")
+        super().__init__(lab, name, *arguments, shared={"/var/lib/postgresql": directory}, **options)
+        self.patience_s = 3600
+
+
 class Bench:
     """An installation with pgbench's tables and a first backup, which takes further ones only on request."""
 
-    def __init__(self, lab: Lab, scale: int) -> None:
-        self.site, self.scale = Installation(lab), scale
+    def __init__(self, lab: Lab, scale: int, machine_type: type[Machine] = Machine) -> None:
+        self.site, self.scale = Installation(lab, machine_type=machine_type), scale
         self.first = self.site.machines[0]
         repository = SharedPath(lab)
         for machine in self.site.machines:
@@ -153,23 +169,42 @@ class Restores:
                                              "FROM pg_stat_archiver"), "the target is archived", 300, every=0.5)
         bench.site.wait_caught_up()
 
-    def time_reference(self) -> float:
-        node, began = self.node, time.monotonic()
-        node.run(REFERENCE.format(postgres=POSTGRES, pgbackrest=PGBACKREST, copy=COPY, label=self.backup["label"],
-                                  processes=PROCESSES, target=self.target, bin=node.bin, etc=node.etc))
+    def time_reference(self, nodes: list[Machine]) -> float:
+        def restore(node: Machine) -> None:
+            node.run(REFERENCE.format(postgres=POSTGRES, pgbackrest=PGBACKREST, copy=COPY, label=self.backup["label"],
+                                      processes=PROCESSES, target=self.target, bin=node.bin, etc=node.etc))
+
+        os.sync()
+        began = time.monotonic()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(restore, nodes))
         seconds = time.monotonic() - began
-        assert int(node.run(f"{POSTGRES} {node.bin}/psql -XAtq -p 5441 -c '{BALANCE}' app")) == self.balance
-        node.run(f"{POSTGRES} {node.bin}/pg_ctl stop --mode=immediate -D {COPY}; rm -r {COPY}")
+        for node in nodes:
+            assert int(node.run(f"{POSTGRES} {node.bin}/psql -XAtq -p 5441 -c '{BALANCE}' app")) == self.balance
+            node.run(f"{POSTGRES} {node.bin}/pg_ctl stop --mode=immediate -D {COPY}; rm -r {COPY}*")
+        return seconds
+
+    def command(self, options: str) -> str:
+        return (f"pgregent restore --to '{self.target}' --backup {self.backup['label']} "
+                f"--timeline {self.backup['timeline']} --node {self.node.name} {options}")
+
+    def time_copy(self) -> float:
+        os.sync()
+        began = time.monotonic()
+        self.bench.first.run(self.command("--beside"))
+        seconds = time.monotonic() - began
+        self.bench.first.run("pgregent restore --cancel")
+        wait_for(lambda: not any(self.node.path(f"{self.node.data}.pgregent").glob("beside-*")), "it is removed")
         return seconds
 
     def time_pgregent(self) -> list[float]:
-        """Until the old primary stops, until the first commit, and until the command ends with all standbys cloned."""
+        """Until the old primary stops, until the first commit, and until the command ends with all standbys back."""
         bench, site = self.bench, self.bench.site
         with site.application.network():
             old = psycopg2.connect(site.dsn)
+        os.sync()
         began = time.monotonic()
-        command = bench.first.start(f"pgregent restore --to '{self.target}' --backup {self.backup['label']} "
-                                    f"--timeline {self.backup['timeline']} --node {self.node.name} --yes")
+        command = bench.first.start(self.command("--yes"))
         with contextlib.closing(old):  # Logins in a loop would take processor time from the restore.
             while not select.select([old], [], [], 1)[0]:
                 assert command.poll() is None, command.communicate()[0]
@@ -199,23 +234,26 @@ def compare_restores(bench: Bench, runs: int) -> list[object]:
     restores = Restores(bench)
     results = []
     for _ in range(runs):
-        results.append([restores.time_reference(), *restores.time_pgregent()])
+        results.append([restores.time_reference([restores.node]), restores.time_copy(),
+                        restores.time_reference(bench.site.machines), *restores.time_pgregent()])
         print(f"scale {bench.scale}", results[-1], file=sys.stderr, flush=True)
-    reference, stopped, committed, cloned = zip(*results)
+    one, copy, three, stopped, committed, ended = zip(*results)
     outage = statistics.median(end - start for start, end in zip(stopped, committed))
-    return [f"{restores.backup['size_bytes'] >> 20} MB", format_spread(reference, 1), format_spread(committed, 1),
-            format_ratio(committed, reference), f"{outage:.1f}", format_spread(cloned, 1)]
+    return [f"{restores.backup['size_bytes'] >> 20} MB", format_spread(one, 1), format_spread(copy, 1),
+            format_ratio(copy, one), format_spread(three, 1), format_spread(committed, 1),
+            format_ratio(committed, three), f"{outage:.1f}", format_spread(ended, 1)]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="./dev bench backups", description=__doc__.partition(":")[0])
-    parser.add_argument("--scale", type=count_of, default=50,
-                        help="a multiple of 10; the default of 50 is 777 MB of data, whose copies are all in memory")
+    parser.add_argument("--scale", type=count_of, default=50, help="for backups; 50 is 777 MB of data, in memory")
+    parser.add_argument("--restore-scale", type=count_of, default=340,
+                        help="a multiple of 10; 340 is 5 GB of data, and needs 50 GB of disk")
     parser.add_argument("--runs", type=count_of, default=3)
     parser.add_argument("--only", choices=("backup", "restore", "archive"))
     options = parser.parse_args()
-    if options.scale % 10:
-        parser.error("--scale must be a multiple of 10")
+    if options.restore_scale % 10:
+        parser.error("--restore-scale must be a multiple of 10")
     print(f"PostgreSQL {choose_version()}, {os.cpu_count()} cores. Median (min–max) of {options.runs} runs.")
     if options.only in (None, "archive"):
         compare_archiving(options.runs)
@@ -224,11 +262,12 @@ def main() -> None:
             compare_backups(Bench(lab, options.scale), options.runs)
     if options.only in (None, "restore"):
         rows = []
-        for scale in (options.scale // 10, options.scale):
+        for scale in (options.restore_scale // 10, options.restore_scale):
             with Lab() as lab:
-                rows.append(compare_restores(Bench(lab, scale), options.runs))
-        print_table(["backup", "pgBackRest and replay, s", "pgregent, s", "ratio (target: at most 1.5)",
-                     "of that without writes, s", "until the standbys are cloned, s"], rows)
+                rows.append(compare_restores(Bench(lab, scale, MachineOnDisk), options.runs))
+        print_table(["backup", "pgBackRest on one host, s", "--beside, s", "ratio", "pgBackRest on all hosts, s",
+                     "the cluster, s", "ratio (target: at most 1.5)", "of that without writes, s",
+                     "until all standbys stream, s"], rows)
 
 
 if __name__ == "__main__":
