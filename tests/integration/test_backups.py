@@ -59,17 +59,23 @@ def test_a_damaged_backup_fails_the_proof_and_is_replaced(site):
     check_failed_proof_is_made_good(site, f"could not restore the backup {label}")
 
 
-def test_a_damaged_wal_file_fails_the_proof_and_a_restore(site):
+def damage_a_segment(site):
     site.cli("backup now")
     path = archive_a_segment(site)
-    name = path.rsplit("/", 1)[1][:24]
     site.repository.damage(path)
-    last = site.pass_moment()
-    for target in "latest", last:
-        assert name in site.cli(f"restore --to {target} --yes", expect=1)
+    return path.rsplit("/", 1)[1][:24]
+
+
+def test_a_damaged_wal_file_fails_the_proof_and_a_restore(site):
+    check_failed_proof_is_made_good(site, damage_a_segment(site))
+    name = damage_a_segment(site)
+    last, began = site.pass_moment(), now()
+    assert name in site.cli("restore --to latest --yes", expect=1)
+    assert name in site.cli(f"restore --to {last} --yes", expect=REFUSED)  # The damage is known by now.
     site.cli("restore --cancel")
     assert site.take_moment().ids > last.ids
-    check_failed_proof_is_made_good(site, name)
+    site.wait_backup_after(began)
+    site.wait_status(lambda status: status["backups"]["proven"], "the new backup is proven")
 
 
 def test_a_gap_is_refused_and_followed_by_a_backup(site):
