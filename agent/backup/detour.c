@@ -100,8 +100,7 @@ bool detour_tablespace(struct job *job, struct scratch *scratch, struct plan *pl
         unsigned char *segment = allocate(bytes);
         if (file_read_at(file, 0, segment, bytes) != (long)bytes) {
             const unsigned char *fetched = seek_fetch(job, &plan->survey, start);
-            job_require(job, fetched != NULL, "fetch", name);
-            (void)memcpy(segment, fetched, bytes);
+            job_require(job, fetched != NULL && memcpy(segment, fetched, bytes) != NULL, "fetch", name);
         }
         wal_scan_overwrite(segment, start, bytes, lsn, changed, record.length);
         job_require(job, file_replace_bytes(file, segment, bytes), "write", file);

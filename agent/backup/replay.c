@@ -274,7 +274,7 @@ json_t *replay_describe_fork(struct job *job, const struct scratch *scratch, uin
 
 void replay_across_fork(struct job *job, struct scratch *scratch, const json_t *fork)
 {
-    struct wal wal;
+    struct wal wal = {.segment_bytes = 1};
     struct replay replay = {.scratch = scratch};
     char name[SEGMENT_NAME_SIZE], text[LSN_TEXT_SIZE];
     const char *hex = json_text_at(fork, "bytes"), *detour = SCRATCH_FILE(scratch, DETOUR_DIRECTORY);

@@ -51,13 +51,12 @@ static const char *find_control(struct job *job, const struct catalog *catalog, 
                       job->config->state_dir, catalog->system_identifier);
     if (control_read_identifier(ret_directory) != catalog->system_identifier) {
         const char *draft = TEXT("%s.%d", ret_directory, getpid());
-        struct program make = {
-            .arguments = ARGUMENTS(
-                "sh", "-ec",
-                "mkdir -p \"$1\" && cd \"$1\" && mkdir -p global pg_wal/archive_status pg_wal/summaries;"
-                " echo $2 >PG_VERSION; : >global/pg_control; \"$0\" -f --wal-segsize=1 .; rm -r pg_wal",
-                TEXT("%s/pg_resetwal", job->bin), draft, TEXT("%u", catalog->version)),
-            .is_apart = true};
+        const char *script =
+            "mkdir -p \"$1\"; cd \"$1\"; mkdir -p global pg_wal/archive_status pg_wal/summaries;"
+            " echo $2 >PG_VERSION; : >global/pg_control; \"$0\" -f --wal-segsize=1 .; rm -r pg_wal";
+        struct program make = {.arguments = ARGUMENTS("sh", "-ec", script, TEXT("%s/pg_resetwal", job->bin),
+                                                      draft, TEXT("%u", catalog->version)),
+                               .is_apart = true};
         if (program_run(job, &make) != 0) {
             (void)tree_remove(draft);
             job_refuse(job, PROBLEM(.code = "restore_failed",
