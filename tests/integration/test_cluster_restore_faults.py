@@ -139,7 +139,7 @@ def test_tablespaces_and_wal_stay_on_their_disks(lab):
     primary = site.wait_healthy()
     primary.sql("CREATE TABLESPACE space LOCATION '/srv/space'; ALTER TABLE ledger SET TABLESPACE space", "app")
     site.wait_caught_up()
-    site.set_up()
+    site.set_up("--prove-every 0")  # A test restore follows each restore, and would have its own place on those disks.
     site.cli("backup prove")
     target = site.pass_moment()
     last, began = site.take_moment(), now()
