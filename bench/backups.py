@@ -6,7 +6,7 @@ backup   pgbench runs on the primary while a standby takes a full backup. In the
          backup of an unrelated server with the same data, which uses the shared cores and nothing of the primary.
 restore  `pgregent restore` against a tuned `pgbackrest restore` and PostgreSQL's replay, with the same backup and
          target: on one host against `--beside`, and on all hosts at once against a restore of the cluster, until its
-         first commit. It runs at --restore-scale and at a tenth of that, with the servers' files on this machine's disk.
+         first commit. It runs at --restore-scale and at a tenth of that, with the servers' files on disk.
 archive  How fast the primary archives a backlog of pgbench's WAL to S3, with a round trip of 60 ms. The control
          pushes the same files one at a time, with pgBackRest's own defaults.
 """

@@ -1,4 +1,4 @@
-"""A restore gives exactly the data of its target, or fails with the cause. test_restore_histories.py searches for more."""
+"""A restore gives exactly the data of its target, or fails with the cause. test_generated_restores.py tries more."""
 import datetime
 import os
 import shutil
