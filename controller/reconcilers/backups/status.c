@@ -1,5 +1,6 @@
 /* What status and the metrics say about backups and restores. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/fields.h"
@@ -320,18 +321,29 @@ json_t *backups_show_kept(const struct backups *backups, const struct core *core
     return kept;
 }
 
-/* That of the last restore, and of the primary before it if that node answers. Each node lists the oldest first. */
+/* Its name ends with the epoch in which the restore began. */
+static bool is_of_former_primary(const struct record *record, const json_t *item, unsigned long epoch)
+{
+    for (unsigned i = 0; i <= record->n_history; i++) {
+        const struct recovery *it = i < record->n_history ? &record->history[i] : &record->recovery;
+        if (it->restores && epoch <= it->epoch && epoch + it->attempts > it->epoch) {
+            return json_text_is(item, "node", it->old_primary_name);
+        }
+    }
+    return false;
+}
+
+/* That of the last restore that has kept any, and of the primary before it if that node answers. */
 static const json_t *find_newest_kept(const struct core *core, const json_t *kept)
 {
-    const struct record *record = &core->record;
-    const struct recovery *last = &record->recovery;
-    for (unsigned i = 0; i < record->n_history && !record->recovery.restores; i++) {
-        const struct recovery *it = &record->history[i];
-        last = it->restores && (!last->restores || it->id > last->id) ? it : last;
-    }
-    const json_t *newest = json_array_get(kept, json_array_size(kept) - 1);
+    const json_t *newest = NULL;
+    unsigned long best = 0;
     JSON_EACH (item, kept) {
-        newest = last->restores && json_text_is(item, "node", last->old_primary_name) ? item : newest;
+        const char *number = strrchr(json_text_at(item, "path"), '-');
+        const unsigned long epoch = number != NULL ? strtoul(number + 1, NULL, 10) : 0,
+                            rank = 2 * epoch + is_of_former_primary(&core->record, item, epoch);
+        newest = rank >= best ? item : newest;
+        best = rank >= best ? rank : best;
     }
     return newest;
 }
