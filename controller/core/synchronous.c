@@ -251,8 +251,8 @@ static uint32_t find_ahead(const struct core *core)
 
 /* Has a failover left the new primary short of standbys in @pool that are known to be dead, or unable to follow it within
  * degrade_after, and of no others? Clients have had no writes since the failure, and the wait would not end the shortage.
- * In a planned move the old primary is about to return,
- * unless its host stops it. */
+ * In a planned move the old primary is about to return, unless its host stops it. So are the standbys that a restore has
+ * stopped. */
 static bool lacks_only_dead_standbys(const struct core *core, nodeset pool)
 {
     const struct recovery *recovery = &core->record.recovery;
@@ -263,8 +263,10 @@ static bool lacks_only_dead_standbys(const struct core *core, nodeset pool)
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct node *node = &core->record.nodes[i];
         enum verdict verdict = view_verdict(core, i);
+        const bool is_dead = recovery->restores ? core_host_is_silent(core, i)
+                                                : verdict == VERDICT_DOWN || verdict == VERDICT_HUNG;
         bool may_join = view_exists(core, i) && i != recovery->candidate && node->spec.sync &&
-                        !node->drained && !node->fenced && verdict != VERDICT_DOWN && verdict != VERDICT_HUNG &&
+                        !node->drained && !node->fenced && !is_dead &&
                         fitness_freeze_ms(core, i) <= core->record.settings.degrade_after_ms &&
                         record_find_hold(&core->record, i) == NULL;
         if (may_join && (pool & NODE_BIT(i)) != 0 &&

@@ -72,6 +72,22 @@ static void test_r17_any_node_can_be_restored_and_all_others_are_cloned(void **s
     }
 }
 
+static void test_r17_commits_wait_for_the_standbys_that_the_restore_has_stopped(void **state)
+{
+    (void)state;
+    struct world *w = new_paused_world();
+    w->servers[PG1].alive = w->servers[PG3].alive = false;
+    is_serving(w, PG2, RESTORED_TIMELINE, 0x1000);
+    pass(w, 5000);
+    w->stuck = COMMAND_REJOIN;
+    ask_restore(w, PG2, IDENTIFIER);
+    pass(w, w->core.record.settings.degrade_after_ms - 1000);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+    assert_int_equal(w->core.tasks[COMMAND_REJOIN][PG3].state, TASK_RUNNING);
+    pass(w, 4000);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 0);
+}
+
 static void test_r17_the_record_takes_the_system_identifier_of_the_backup(void **state)
 {
     (void)state;
@@ -310,6 +326,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_r17_any_node_can_be_restored_and_all_others_are_cloned),
+        cmocka_unit_test(test_r17_commits_wait_for_the_standbys_that_the_restore_has_stopped),
         cmocka_unit_test(test_r17_the_record_takes_the_system_identifier_of_the_backup),
         cmocka_unit_test(test_r17_a_request_needs_the_pause_the_format_and_a_node),
         cmocka_unit_test(test_r17_an_old_primary_that_runs_is_fenced_and_loses_its_standbys),
