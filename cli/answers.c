@@ -130,7 +130,7 @@ void show_progress(FILE *out, const json_t *node)
         {"clone_is_faster", "faster than replaying the WAL since the last backup"},
         {"no_room", "from a backup, because a second copy does not fit"},
         {"no_backup", "pgregent has no backups"},
-        {"backup_unusable", "no backup is usable; see the agent's log"}};
+        {"backup_unusable", "no backup suits this repair; the agent's log says why"}};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
         if (strcmp(text_of(progress, "reason"), reasons[i][0]) == 0) {
             say_in(out, COLOR_NONE, " (%s)", reasons[i][1]);

@@ -20,7 +20,7 @@ static _Noreturn void refuse_target(struct job *job, const char *message, const 
 {
     job_refuse(job, PROBLEM(.code = "target_invalid", .message = message, .detail = detail,
                             .hint = "Give a time with its zone, such as '2027-01-31 14:05:00+01', an LSN, "
-                                    "name:RESTORE_POINT or latest."));
+                                    "name:RESTORE_POINT or latest. A backup's label goes to --backup."));
 }
 
 static void refuse_if_doubtful(struct job *job, const char *text, enum timestamp_result result)

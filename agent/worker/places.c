@@ -63,8 +63,12 @@ void places_require_mounted(struct job *job, const char *place)
 {
     char point[PATH_MAX];
     if (access(place, W_OK) != 0) {
-        job_try_later(job, PROBLEM(.code = "disk_not_mounted",
-                                   .message = TEXT("cannot write to '%s': is its disk mounted?", place)));
+        job_try_later(
+            job,
+            PROBLEM(.code = "disk_not_mounted",
+                    .message = TEXT("cannot write to '%s': is its disk mounted?", place),
+                    .hint =
+                        "If it is a tablespace, each host needs that directory, owned by PostgreSQL's user."));
     }
     if (places_find_unmounted(place, "/etc/fstab", "/proc/self/mounts", point) != NULL) {
         job_try_later(job, PROBLEM(.code = "disk_not_mounted",
