@@ -31,7 +31,9 @@ def test_a_standby_that_missed_a_switchover_waits_for_the_repository_and_catches
     db3.run(f"ln {db3.data}/base/1/1259 /var/lib/postgresql/witness")
     with site.stopped(db3):
         write_wal(db1, 10)
-        site.wait_status(lambda status: status["archive"]["waiting"] == 0, "the leader sees no backlog")
+        end = db1.value("SELECT pg_current_wal_lsn() - file_offset FROM pg_walfile_name_offset(pg_current_wal_lsn())")
+        site.wait_status(lambda status: db1.value(
+            f"SELECT ('{status['archive']['archived_before']}'::pg_lsn >= '{end}')::int"), "the leader sees no backlog")
         site.cli("switchover --to db2 --yes")
         write_wal(db2, 10)
         db3.run("mount -t tmpfs tmpfs /srv/backups")
