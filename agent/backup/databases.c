@@ -41,7 +41,7 @@ static PGresult *ask(struct job *job, const json_t *server, const char *database
     return result;
 }
 
-json_t *databases_verify(struct job *job, const struct scratch *scratch, const json_t *server)
+void databases_verify(struct job *job, const struct scratch *scratch, const json_t *server, json_t *findings)
 {
     json_t *dropped = json_array();
     PGresult *all = ask(job, server, "postgres",
@@ -58,5 +58,8 @@ json_t *databases_verify(struct job *job, const struct scratch *scratch, const j
         }
     }
     PQclear(all);
-    return dropped;
+    all = ask(job, server, "postgres", "SELECT FROM pg_prepared_xacts");
+    (void)json_object_update_new(findings, json_pack("{s:o, s:i}", "dropped_databases", dropped,
+                                                     "prepared_transactions", PQntuples(all)));
+    PQclear(all);
 }

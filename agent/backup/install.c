@@ -76,7 +76,7 @@ static json_t *make_ready(struct job *job, struct scratch *scratch)
     json_t *ready = make_replayed(job, scratch);
     task_progress(job, "starting", -1);
     json_t *server = scratch_start(job, scratch);
-    (void)json_object_set_new(ready, "dropped_databases", databases_verify(job, scratch, server));
+    databases_verify(job, scratch, server, ready);
     if (scratch->use == SCRATCH_RESTORE) {
         roles_renew(job, server);
         (void)json_object_set_new(

@@ -83,8 +83,8 @@ void detour_end(struct job *job, const struct scratch *scratch, uint64_t segment
 
 /* --- databases.c */
 
-/* Logs in to each database of the running server. The result lists those that were being dropped at the target. */
-json_t *databases_verify(struct job *job, const struct scratch *scratch, const json_t *server);
+/* Logs in to each database of the running server. Adds "dropped_databases" and "prepared_transactions" to @findings. */
+void databases_verify(struct job *job, const struct scratch *scratch, const json_t *server, json_t *findings);
 
 /* --- roles.c: gives pgregent's roles in the running server the passwords of today, and creates them if necessary. */
 void roles_renew(struct job *job, const json_t *server);

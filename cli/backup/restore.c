@@ -121,8 +121,17 @@ static void show_plan(const struct cli *cli, const json_t *plan, bool is_begun)
     }
 }
 
-static void warn_of_dropped(const json_t *restore)
+static void warn_of_data(const json_t *restore)
 {
+    if (number_of(restore, "prepared_transactions") > 0 && !is_set(restore, "beside")) {
+        say_problem(
+            stderr, "warning",
+            PROBLEM(.message = PHRASE("prepared transactions are open in the restored data: %lld",
+                                      (long long)number_of(restore, "prepared_transactions")),
+                    .detail = "They hold their locks, and their transaction manager may have forgotten them.",
+                    .hint =
+                        "After the restore, look at pg_prepared_xacts on the primary, and end each with COMMIT PREPARED or ROLLBACK PREPARED."));
+    }
     JSON_EACH (name, json_object_get(restore, "dropped_databases")) {
         say_problem(stderr, "warning",
                     PROBLEM(.message = PHRASE(
@@ -272,8 +281,10 @@ static int look_at_standbys(struct following *following, json_t *cluster)
     if (*text_of(cluster, "leader") == '\0') {
         return UNHEARD;
     }
+    bool has_standby = false;
     JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *name = text_of(node, "name"), *repair = text_of(node, "repair");
+        has_standby |= !is_absent(node) && strcmp(name, text_of(cluster, "primary")) != 0;
         if (is_absent(node) || strcmp(text_of(node, "duty"), "none") == 0) {
             continue;
         }
@@ -286,7 +297,10 @@ static int look_at_standbys(struct following *following, json_t *cluster)
                                  PROBLEM(.message = PHRASE("%s has not been re-cloned", name),
                                          .hint = PHRASE("Run \"pgregent explain %s\".", following->cluster)));
     }
-    return EXIT_DONE;
+    /* A repair ends before commits wait for its node. */
+    const char *obstacle = problem_beside(json_object_get(cluster, "failover_ready"), "reason").code;
+    const bool is_pending = is_set(cluster, "busy") || strcmp(obstacle, "replication_asynchronous") == 0;
+    return has_standby && is_pending && !following_has_stalled(following, STALL_MS) ? GOES_ON : EXIT_DONE;
 }
 
 /* The cluster is not idle before a host that is down has returned. */
@@ -321,6 +335,11 @@ static int finish(struct cli *cli, json_t **cluster)
         (void)fflush(stdout);
     }
     int exit_code = wait_for_standbys(cli, *cluster);
+    if (exit_code != EXIT_DONE) {
+        say_hint(
+            stderr,
+            "The restore itself is complete; do not repeat it. The leader goes on repairing the standbys.");
+    }
     exit_code =
         exit_code == EXIT_DONE ? complete_archiving(cli, json_object_get(*cluster, "backups")) : exit_code;
     json_decref(*cluster);
@@ -423,7 +442,7 @@ int run_restore(struct cli *cli)
         exit_code = follow(cli, id, &cluster);
         const json_t *restore = json_object_get(cluster, "restore");
         id = number_of(restore, "id");
-        warn_of_dropped(restore);
+        warn_of_data(restore);
         exit_code = exit_code != EXIT_DONE    ? exit_code
                     : is_in(restore, "ready") ? offer_choice(cli, restore)
                                               : finish(cli, &cluster);

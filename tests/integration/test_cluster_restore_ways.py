@@ -1,6 +1,7 @@
 """The standbys' own copies, a restore in place, and a staging cluster."""
 import contextlib
 import datetime
+import re
 
 import pytest
 
@@ -12,6 +13,7 @@ pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
 
 TARGET = "'2027-01-31 14:05:00+01'"
 USAGE = 2
+DEGRADE_AFTER_S = 10
 
 
 def test_the_standbys_restore_too_and_a_copy_that_would_not_start_is_cloned(lab):
@@ -30,6 +32,28 @@ def test_the_standbys_restore_too_and_a_copy_that_would_not_start_is_cloned(lab)
     site.cli("config set max_connections=100 --restart --yes")
     for machine in site.others(site.restore(first)):
         assert "it needs a higher limit" in machine.run("journalctl -u pgregent-agent")
+
+
+def test_with_a_host_off_and_a_prepared_transaction(lab):
+    site = BackedUp(lab)
+    site.cli("config set max_prepared_transactions=5 --restart --yes")
+    site.set_up("--prove-every 0")
+    primary = site.wait_healthy(can_fail_over=True)
+    primary.sql("BEGIN; CREATE TABLE pending (); PREPARE TRANSACTION 'pending'")
+    target = site.pass_moment()
+    primary.sql("COMMIT PREPARED 'pending'")
+    site.others(primary)[-1].power_off()
+    wait_for(lambda: "host_down" in site.problems(), "the host is known to be down")
+    output = site.cli(f"restore --to {target} --yes")
+    assert "prepared transactions are open in the restored data: 1" in output
+    assert "commits are asynchronous" not in output
+    opened = site.asked.run("journalctl -u pgregentd | grep failover.committed")
+    assert "with synchronous replication" in opened or float(re.search(r"writes (\S+) s", opened)[1]) >= DEGRADE_AFTER_S
+    assert site[site.status()["primary"]].value("SELECT gid FROM pg_prepared_xacts") == "pending"
+    kept = site.problems()["restore_data_kept"]["detail"]
+    assert f"on {primary.name}," in kept
+    site.cli(f"restore --to {target} --in-place --yes")
+    wait_for(lambda: site.problems()["restore_data_kept"]["detail"] == kept, "status names the same data again")
 
 
 def test_in_place_on_disks_without_room_for_a_copy(lab):

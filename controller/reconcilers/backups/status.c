@@ -398,7 +398,7 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
                                ? json_object_get(task, "result")
                                : NULL;
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o}",
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o}",
         "id", show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
         show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
         show_member(memo, "node"), "target", show_member(plan, "to"), "backup", show_member(plan, "backup"),
@@ -409,7 +409,8 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
         show_member(server, "socket_dir"), "port", show_member(server, "port"), "former_timeline",
         show_member(memo, "former_timeline"), "problem", show_member(memo, "problem"), "in_place",
         json_flag_at(memo, "in_place"), "staging", json_flag_at(memo, "staging"), "dropped_databases",
-        show_member(json_object_get(memo, "copy"), "dropped_databases"));
+        show_member(json_object_get(memo, "copy"), "dropped_databases"), "prepared_transactions",
+        show_member(json_object_get(memo, "copy"), "prepared_transactions"));
 }
 
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)

@@ -1585,7 +1585,8 @@ components:
           type: array
           nullable: true
           items: {type: string}
-          description: Their DROP DATABASE had begun at the target, so the restore has completed it.
+          description: Their DROP DATABASE had begun at the target, so they cannot be used.
+        prepared_transactions: {type: integer, nullable: true, description: How many are open in the restored data.}
         problem: {$ref: "#/components/schemas/Reason"}
 
     RestorePlan:
