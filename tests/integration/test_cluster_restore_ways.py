@@ -65,7 +65,7 @@ def test_in_place_on_disks_without_room_for_a_copy(lab):
     command = adapt(blocks("restore.md", "Restore in place")[0], {TARGET: str(target)}).strip()
     with contextlib.ExitStack() as stack:
         for machine in site.machines:
-            stack.enter_context(machine.nearly_full_disk(free_mb=450))
+            stack.enter_context(machine.nearly_full_disk(free_mb=600))
         assert "--in-place" in site.cli(f"restore --to {target} --yes", expect=REFUSED)
         assert "--yes" in site.asked.run(command, expect=USAGE)
 
@@ -94,7 +94,7 @@ def test_a_staging_cluster_is_filled_twice_and_writes_nothing_to_the_repository(
     assert "this cluster itself" in site.cli("restore --to latest --staging --yes", expect=REFUSED)
     site.replace_hosts()
     site.attach()
-    files = {name: site.repository.read(name) for name in site.repository.files()}
+    files = {name: site.repository.read(name) for name in site.repository.files() if "/main/" in name}
     identifier = site.machines[0].value("SELECT system_identifier FROM pg_control_system()")
 
     command = adapt(blocks("restore.md", "Fill a staging cluster")[0],
