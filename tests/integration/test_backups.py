@@ -69,12 +69,13 @@ def damage_a_segment(site):
 def test_a_damaged_wal_file_fails_the_proof_and_a_restore(site):
     check_failed_proof_is_made_good(site, damage_a_segment(site))
     name = damage_a_segment(site)
-    last, began = site.pass_moment(), now()
+    last = site.pass_moment()
     assert name in site.cli("restore --to latest --yes", expect=1)
     assert name in site.cli(f"restore --to {last} --yes", expect=REFUSED)  # The damage is known by now.
     site.cli("restore --cancel")
     assert site.take_moment().ids > last.ids
-    site.wait_backup_after(began)
+    assert name in site.problems()["backup_gap"]["detail"]
+    site.cli("backup now")  # The schedule would leave ten minutes after the last one.
     site.wait_status(lambda status: status["backups"]["proven"], "the new backup is proven")
 
 
