@@ -62,7 +62,8 @@ def test_in_place_on_disks_without_room_for_a_copy(lab):
     site.set_up("--prove-every 0")
     target = site.pass_moment()
     last = site.take_moment()
-    command = adapt(blocks("restore.md", "Restore in place")[0], {TARGET: str(target)}).strip()
+    [block] = blocks("restore.md", "Restore in place")
+    command = adapt(block, {TARGET: str(target)}).strip()
     with contextlib.ExitStack() as stack:
         for machine in site.machines:
             stack.enter_context(machine.nearly_full_disk(free_mb=600))
@@ -97,8 +98,8 @@ def test_a_staging_cluster_is_filled_twice_and_writes_nothing_to_the_repository(
     files = {name: site.repository.read(name) for name in site.repository.files() if "/main/" in name}
     identifier = site.machines[0].value("SELECT system_identifier FROM pg_control_system()")
 
-    command = adapt(blocks("restore.md", "Fill a staging cluster")[0],
-                    {"--repo s3://acme-backups/main --repo-config /root/repository.conf": site.repo()})
+    [block] = blocks("restore.md", "Fill a staging cluster")
+    command = adapt(block, {"--repo s3://acme-backups/main --repo-config /root/repository.conf": site.repo()})
     site.asked.run(command)
     primary = site.check_restored(last)
     assert primary.value("SELECT system_identifier FROM pg_control_system()") == identifier
