@@ -56,7 +56,8 @@ static void read_zone(struct job *job, const char *text, const char *shown, int6
     }
 }
 
-/* For the less usual forms, such as the output of date(1). */
+/* For the less usual forms, such as the output of date(1). A time must mean the same in both orders of day and month,
+ * and in two zones: UTC, and the POSIX zone XXX5, which needs no zone file. */
 static int64_t ask_server(struct job *job, const char *text)
 {
     int64_t us;
