@@ -298,9 +298,11 @@ static bool rejoin(struct core *core, struct commands *out)
         return false;
     }
     /* Before the new primary is settled the old one may still
-     * be the way back (R6); only a shortage outweighs that. A switchover that froze too few standbys has one. */
+     * be the way back (R6); only a shortage outweighs that. A switchover that froze too few standbys has one,
+     * and so has a restore, which no standby can follow (R17). */
     const struct rule *rule = record_newest_rule(record);
-    bool is_short = record->recovery.kind == RECOVERY_SWITCHOVER && rule->n_names < rule->acks;
+    bool is_short = (record->recovery.kind == RECOVERY_SWITCHOVER || record->recovery.restores) &&
+                    rule->n_names < rule->acks;
     if (record->recovery.step == STEP_PROMOTED && !is_short &&
         core->now_ms - core->step_since_ms < FOLLOW_AGAIN_MS) {
         return false;

@@ -81,9 +81,10 @@ static void test_r17_commits_wait_for_the_standbys_that_the_restore_has_stopped(
     pass(w, 5000);
     w->stuck = COMMAND_REJOIN;
     ask_restore(w, PG2, IDENTIFIER);
-    pass(w, w->core.record.settings.degrade_after_ms - 1000);
-    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
+    pass(w, 500);
     assert_int_equal(w->core.tasks[COMMAND_REJOIN][PG3].state, TASK_RUNNING);
+    pass(w, w->core.record.settings.degrade_after_ms - 1500);
+    assert_int_equal(record_newest_rule(&w->core.record)->acks, 1);
     pass(w, 4000);
     assert_int_equal(record_newest_rule(&w->core.record)->acks, 0);
 }
