@@ -1,4 +1,6 @@
 """Fixtures for everyone, and the ends of all logs under a test that failed."""
+import contextlib
+
 import pytest
 
 from lab.cluster import Cluster
@@ -40,6 +42,28 @@ def fixture_cluster(clusters):
         clusters.append(cluster)
     else:
         cluster.lab.close()
+
+
+@pytest.fixture(name="sites", scope="module")
+def fixture_sites():
+    with contextlib.ExitStack() as stack:
+        yield [], stack
+
+
+@pytest.fixture(name="site")
+def fixture_site(sites, request):
+    """What the module's make_site() builds, lent to one test after the other. One that fails takes it along."""
+    spare, stack = sites
+    failures = request.session.testsfailed
+    if not spare:
+        stack.close()
+    site = spare.pop() if spare else request.module.make_site(stack.enter_context(hosts.Lab()))
+    yield site
+    if request.session.testsfailed == failures:
+        site.forget_clients()
+        spare.append(site)
+    else:
+        stack.close()
 
 
 def pytest_runtest_setup(item):

@@ -6,7 +6,7 @@ import ssl
 
 import pytest
 
-from lab.backups import REFUSED, BackedUp, Shared, now, read_ledger
+from lab.backups import REFUSED, BackedUp, now, read_ledger
 from lab.machines import Machine
 from lab.waits import wait_for
 
@@ -18,17 +18,6 @@ def make_site(lab):
     site.set_up()
     site.wait_status(lambda status: status["backups"]["proven"], "the first backup is proven")
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def archive_a_segment(site):

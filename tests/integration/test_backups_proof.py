@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from lab import postgres
-from lab.backups import AS_POSTGRES, BackedUp, Shared, find_processes, now
+from lab.backups import AS_POSTGRES, BackedUp, find_processes, now
 from lab.repositories import SharedPath
 from lab.waits import wait_for
 
@@ -43,17 +43,6 @@ def make_site(lab, checksums="on"):
     site.set_up()
     site.wait_status(lambda status: status["backups"]["proven"], "the first backup is proven")
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def set_retention(site, count):

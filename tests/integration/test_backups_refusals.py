@@ -6,7 +6,7 @@ import zoneinfo
 
 import pytest
 
-from lab.backups import REFUSED, BackedUp, Shared, now
+from lab.backups import REFUSED, BackedUp, now
 from lab.repositories import S3, SharedPath
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.needs("s3"), pytest.mark.timeout(600)]
@@ -16,17 +16,6 @@ def make_site(lab):
     site = BackedUp(lab, S3)
     site.set_up("--prove-every 0")
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def describe(site):

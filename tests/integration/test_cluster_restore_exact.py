@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from lab.backups import AS_POSTGRES, REFUSED, BackedUp, Shared, now, read_ledger
+from lab.backups import AS_POSTGRES, REFUSED, BackedUp, now, read_ledger
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.timeout(600)]
@@ -16,17 +16,6 @@ def make_site(lab):
     site = BackedUp(lab)
     site.set_up("--prove-every 0")
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def copy_of(site, target):

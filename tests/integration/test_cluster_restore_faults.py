@@ -1,7 +1,7 @@
 """`pgregent restore` on a cluster that is not healthy, or that changes meanwhile."""
 import pytest
 
-from lab.backups import REFUSED, BackedUp, Shared, now, read_ledger
+from lab.backups import REFUSED, BackedUp, now, read_ledger
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.timeout(600)]
@@ -11,17 +11,6 @@ def make_site(lab):
     site = BackedUp(lab)
     site.set_up()
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def archive_everything(site):

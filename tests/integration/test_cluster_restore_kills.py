@@ -1,7 +1,7 @@
 """The leader and an agent are killed at each step of a restore, which must end in the restored cluster."""
 import pytest
 
-from lab.backups import WORKER, BackedUp, Shared, kill, read_ledger
+from lab.backups import WORKER, BackedUp, kill, read_ledger
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.sanitized, pytest.mark.timeout(600)]
@@ -14,17 +14,6 @@ def make_site(lab):
     site.set_up("--prove-every 0")  # A proof passes the same failpoints.
     site.use_failpoints()
     return site
-
-
-@pytest.fixture(name="shared", scope="module")
-def fixture_shared():
-    with Shared(make_site) as shared:
-        yield shared
-
-
-@pytest.fixture(name="site")
-def fixture_site(shared, request):
-    yield from shared.lend(request)
 
 
 def begin(site, options):

@@ -18,7 +18,7 @@ import shutil
 import signal
 
 from lab.controllers import BUILD
-from lab.hosts import Lab, process_state
+from lab.hosts import process_state
 from lab.installation import Installation
 from lab.repositories import SharedPath
 from lab.waits import NotYet, wait_for
@@ -226,34 +226,3 @@ def kill(machine, *names):
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
         wait_for(lambda pid=pid: process_state(pid) != "T", f"process {pid} has ended")
-
-
-class Shared:
-    """Lends one installation to the tests of a module. A test that fails takes it along."""
-
-    def __init__(self, make):
-        self._make, self._stack, self._site = make, contextlib.ExitStack(), None
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.close()
-
-    def lend(self, request):
-        """For `yield from` in a fixture."""
-        failures = request.session.testsfailed
-        is_sound = False
-        try:
-            self._site = self._site or self._make(self._stack.enter_context(Lab()))
-            yield self._site
-            is_sound = request.session.testsfailed == failures
-        finally:
-            if is_sound:
-                self._site.forget_clients()
-            else:
-                self.close()
-
-    def close(self):
-        self._site = None
-        self._stack.close()
