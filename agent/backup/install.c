@@ -261,5 +261,6 @@ void verb_restore(struct job *job)
     }
     clone_remove_leftovers(job);
     planned_stop_forget(job->config);
+    job->is_urgent = true;
     server_start(job);
 }

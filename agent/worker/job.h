@@ -49,6 +49,7 @@ struct job {
 
     bool has_awaited_clone; /* Another worker was making the same clone when this one began. */
     bool backs_off;         /* A failure from now on has cost the primary a base backup (backoff.h). */
+    bool is_urgent;         /* Clients wait for the start of the server. */
 
     const char
         *reason; /* For job_progress(): why this kind of repair, as a word that the API knows. May be NULL. */

@@ -205,12 +205,14 @@ void unit_await_start(struct job *job)
     }
 }
 
-/* A unit of Type=notify keeps systemctl waiting during recovery. systemd goes on without it. */
-static bool is_abandoned(struct job *job, void *data)
+/* A unit of Type=notify keeps systemctl waiting during recovery, and Debian's for 2 s after it. systemd goes on
+ * without systemctl. */
+static bool has_waited_enough(struct job *job, void *data)
 {
     struct postmaster postmaster;
     (void)data;
-    return job_is_abandoned() && postmaster_read(job->data, &postmaster);
+    return postmaster_read(job->data, &postmaster) &&
+           (job_is_abandoned() || (job->is_urgent && strcmp(postmaster.status, "ready") == 0));
 }
 
 /* With RemainAfterExit=, a unit stays active whatever becomes of the server that it has started. */
@@ -230,8 +232,8 @@ bool unit_start(struct job *job, bool waits)
     struct program program = {.arguments = waits ? CONTROL(job, "start", unit)
                                                  : CONTROL(job, "start", "--no-block", unit),
                               .starts_server = true,
-                              .should_stop = is_abandoned};
-    return manage(job, &program) || is_abandoned(job, NULL);
+                              .should_stop = has_waited_enough};
+    return manage(job, &program) || has_waited_enough(job, NULL);
 }
 
 bool unit_has_ended(struct job *job)
