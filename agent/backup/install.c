@@ -166,6 +166,7 @@ static void make_own(struct job *job, const struct scratch *scratch, uint32_t ti
         scratch_stop(job, scratch);
     }
     control_set_identifier(job, scratch->data, identifier);
+    job_step(job, "restore.detached");
     if (program_run(job, &reset) != 0) {
         job_refuse(job, PROBLEM(.code = "restore_failed",
                                 .message = "pg_resetwal could not detach the copy from its cluster",

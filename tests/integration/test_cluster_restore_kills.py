@@ -73,6 +73,44 @@ def test_the_leader_and_an_agent_with_its_worker(site, is_restoring, points):
     check_outcome(site, target, last)
 
 
+@pytest.mark.parametrize("is_restoring, points", [
+    pytest.param(True, ["scratch.filled", "restore.ready", "restore.sealed", "restore.moved"], id="restoring"),
+    pytest.param(False, ["scratch.filled", "restore.prepared", "clone.adopted", "clone.installing"], id="following")])
+def test_the_same_during_a_restore_in_place(site, is_restoring, points):
+    node, follower = site.others(site.wait_healthy())
+    victim = node if is_restoring else follower
+    points = ["journal.half_out", "aside.moved_out", "aside.kept", *points]
+    arm_agent(site, victim, points[0])
+    target, _ = pass_moments(site)
+    begin(site, f"--to {target} --node {node.name} --in-place --yes")
+    kill_at_each(site, victim, points)
+    site.check_restored(target)
+    site.check_routes()
+    site.check_released()
+
+
+def test_the_same_while_a_staging_cluster_is_filled(lab):
+    site = BackedUp(lab)
+    site.set_up("--prove-every 0")
+    target, _ = pass_moments(site)
+    site.cli("backup now")  # It waits for the archive.
+    site.replace_hosts()
+    site.attach()
+    site.use_failpoints()
+    files = {name: site.repository.read(name) for name in site.repository.files()}
+    node = site.others(site.wait_healthy())[0]
+    points = ["scratch.filled", "restore.ready", "restore.detached", "restore.sealed", "restore.installed"]
+    options = f"--to {target} --node {node.name} --staging {site.repo()}"
+    site.arm(node, AGENT, points[0])
+    node.run(f"systemctl restart {AGENT}")
+    wait_for(lambda: site.cli(f"restore {options} --dry-run"), "its agent answers", every=0.2)
+    begin(site, f"{options} --yes")
+    kill_at_each(site, node, points)
+    site.check_restored(target)
+    site.check_routes()
+    assert {name: site.repository.read(name) for name in site.repository.files()} == files
+
+
 def test_a_copy_goes_on_after_a_boot_and_waits_for_the_repository(site):
     node = site.others(site.wait_healthy())[-1]
     arm_agent(site, node, "scratch.filled")
