@@ -18,6 +18,36 @@
 #define DETOUR(scratch, ...) TEXT("%s/" DETOUR_DIRECTORY "/%s", (scratch)->home, TEXT(__VA_ARGS__))
 #define ORIGINAL_PREFIX      "record-"
 
+/* The first @segment of a timeline also holds the end of the @earlier one. If it cannot be fetched, PostgreSQL must not go
+ * on with the abandoned WAL. And PostgreSQL reads a prepared transaction again under the name of its own timeline. */
+static void stand_in(struct job *job, const struct scratch *scratch, const char *segment, const char *earlier)
+{
+    const char *barred = DETOUR(scratch, "%s" DETOUR_BARRED, earlier),
+               *link = TEXT("%s/pg_wal/%s", scratch->data, earlier);
+    job_require(job, file_replace(barred, "", false), "write", barred);
+    job_require(job, symlink(segment, link) == 0 || errno == EEXIST, "create", link);
+}
+
+/* A checkpoint has marked them for the archiver, and pgBackRest archives nothing while a marked file is missing. */
+static void remove_stand_ins(struct job *job, const struct scratch *scratch)
+{
+    struct names names;
+    struct stat status;
+    const char *directory = TEXT("%s/pg_wal", scratch->data);
+    (void)directory_list(directory, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *path = TEXT("%s/%s", directory, names.list[i]),
+                   *mark = TEXT("%s/archive_status/%s.ready", directory, names.list[i]);
+        if (lstat(path, &status) == 0 && S_ISLNK(status.st_mode)) {
+            job_require(job,
+                        tree_remove(mark) && path_sync(TEXT("%s/archive_status", directory)) &&
+                            unlink(path) == 0 && path_sync(directory),
+                        "remove", path);
+        }
+    }
+    names_release(&names);
+}
+
 void detour_histories(struct job *job, const struct scratch *scratch, const struct plan *plan)
 {
     const struct survey *survey = &plan->survey;
@@ -32,7 +62,6 @@ void detour_histories(struct job *job, const struct scratch *scratch, const stru
         job_require(job, file_replace(path, timeline == survey->timeline ? survey->history : "", false),
                     "write", path);
     }
-    /* If a timeline's first segment cannot be fetched, PostgreSQL goes on with the abandoned WAL of an earlier one. */
     for (size_t i = 1; i < survey->catalog.n_forks; i++) {
         char name[WAL_FILE_SIZE];
         const struct position fork = survey->catalog.forks[i];
@@ -45,8 +74,7 @@ void detour_histories(struct job *job, const struct scratch *scratch, const stru
         }
         (void)catalog_name_segment(&survey->catalog, fork.lsn, name);
         for (uint32_t timeline = plan->backup->first.timeline; timeline < fork.timeline; timeline++) {
-            const char *path = DETOUR(scratch, "%08" PRIX32 "%s" DETOUR_BARRED, timeline, name + 8);
-            job_require(job, file_replace(path, "", false), "write", path);
+            stand_in(job, scratch, name, TEXT("%08" PRIX32 "%s", timeline, name + 8));
         }
     }
 }
@@ -135,6 +163,7 @@ void detour_end(struct job *job, const struct scratch *scratch, uint64_t segment
 {
     struct names names;
     char place[PATH_MAX];
+    remove_stand_ins(job, scratch);
     (void)directory_list(SCRATCH_FILE(scratch, DETOUR_DIRECTORY), &names);
     for (size_t i = 0; i < names.n; i++) {
         if (starts_with(names.list[i], ORIGINAL_PREFIX) && strchr(names.list[i], '.') == NULL) {

@@ -78,7 +78,7 @@ void detour_histories(struct job *job, const struct scratch *scratch, const stru
 /* Keeps the CREATE TABLESPACE at @lsn out of its location. False: that is done already, or it is another record. */
 bool detour_tablespace(struct job *job, struct scratch *scratch, struct plan *plan, uint64_t lsn,
                        int64_t began_ms);
-/* After the replay: removes the tablespaces that it has dropped, and those changes from the WAL of the new @timeline. */
+/* After the replay: removes the tablespaces that it has dropped, and the detours from the WAL of the new @timeline. */
 void detour_end(struct job *job, const struct scratch *scratch, uint64_t segment_bytes, uint32_t timeline);
 
 /* --- databases.c */

@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.on_request, pytest.mark.independent, pytest.mark.timeo
 
 def make_site(lab):
     site = BackedUp(lab)
+    site.cli("config set max_prepared_transactions=4")  # The set-up restarts the servers.
     site.set_up("--prove-every 0")
     return site
 
@@ -49,6 +50,28 @@ def test_times_on_each_side_of_a_restore_and_its_undo_after_the_repository_was_c
         os.utime(site.repository.directory / name)
     for moment in first, abandoned, between, last:
         assert rows_at(site, moment) == moment.ids
+    site.release()
+
+
+def test_a_transaction_that_was_prepared_in_the_segment_of_a_failover(site):
+    site.cli("backup now")
+    old = site.wait_healthy(can_fail_over=True)
+    segment = old.value("SELECT 'x' || pg_walfile_name(pg_current_wal_insert_lsn())")
+    old.sql("BEGIN; CREATE TABLE pending (); PREPARE TRANSACTION 'pending'")
+    moment = site.pass_moment()
+    site.fail_over().sql("COMMIT PREPARED 'pending'")
+    site.forget_clients()
+    assert not [name for name in site.repository.files("archive/") if f"/{segment[1:]}-" in name]
+    assert copy_of(site, moment)("SELECT gid FROM pg_prepared_xacts") == ["pending"]
+    assert "copying" not in site.cli(f"restore --to {moment} --yes")
+    primary = site.check_restored(moment)
+    for machine in site.machines:
+        assert not machine.run(f"find {machine.data}/pg_wal/ -type l")
+    primary.sql("COMMIT PREPARED 'pending'")
+    archive_now(site)
+    assert "000000" not in primary.run("grep 'orphan\\|missing path' /var/log/postgresql/*.log", expect=None)
+    assert site.fail_over().value("SELECT count(*) FROM pending") == 0
+    site.forget_clients()
     site.release()
 
 
