@@ -176,6 +176,24 @@ void archive_note_interruption(const char *data_dir, const char *file)
     }
 }
 
+/* A crash can leave the .ready of a removed file. pgBackRest's asynchronous archive-push fails on it, whichever file it is
+ * called for, and PostgreSQL removes it only when its turn has come. Returns how many there were. */
+static int remove_orphans(const char *wal_dir, int statuses)
+{
+    struct names names;
+    int removed = 0;
+    (void)directory_list(TEXT("%s/archive_status", wal_dir), &names);
+    for (size_t i = 0; i < names.n; i++) {
+        const char *name = names.list[i];
+        removed +=
+            ends_with(name, ".ready") &&
+            access(TEXT("%s/%.*s", wal_dir, (int)(strlen(name) - strlen(".ready")), name), F_OK) != 0 &&
+            errno == ENOENT && unlinkat(statuses, name, 0) == 0;
+    }
+    names_release(&names);
+    return removed;
+}
+
 /* For a failing file outside the ranges. Returns whether a status has changed, or -1. */
 static int clear_the_way(const char *data_dir, int statuses, const json_t *request, const char **ret_suspect)
 {
@@ -267,6 +285,7 @@ json_t *archive_queue(const char *data_dir, const json_t *request, struct error 
             PROBLEM(.code = "file_access_failed",
                     .message = PHRASE("cannot change %s/archive_status: %s", path, strerror(errno))));
     } else {
+        changed += remove_orphans(path, statuses);
         answer = describe(statuses, files);
         (void)json_object_update_new(
             answer, json_pack("{s:s?, s:b}", "suspect", suspect, "changed", cleared + changed > 0));

@@ -129,6 +129,16 @@ def test_a_timeline_of_another_server_is_reported_and_can_be_removed_after_a_fai
     assert read_ledger(site[copy["node"]], copy["port"]) == moment.ids
 
 
+def test_the_mark_of_a_removed_segment_does_not_stop_the_archiver_of_a_promoted_node(site):
+    node = site.others(site.wait_healthy(can_fail_over=True))[0]
+    mark = f"{node.data}/pg_wal/archive_status/{'0' * 7}1{'0' * 15}1.ready"
+    node.run(f"install -o postgres /dev/null {mark}")
+    site.cli(f"switchover --to {node.name} --yes --wait")
+    site.write()
+    site.cli("backup now")
+    assert not node.path(mark).exists()
+
+
 def test_a_restore_does_not_wait_for_a_test_restore(site):
     target, proof = site.pass_moment(), site.asked.start("pgregent backup prove")
     running = site.wait_status(lambda status: (status["backups"]["running"] or {}).get("task") == "proof",
