@@ -15,6 +15,7 @@
 #include "agent/backup/task.h"
 #include "agent/postmaster.h"
 #include "agent/worker/local.h"
+#include "base/clock.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 
@@ -22,7 +23,14 @@
 
 #define BAD_PAGE_PATH(job) TEXT("%s/" BACKUP_BAD_PAGE, (job)->config->state_dir)
 
-enum { PAGE_BYTES = 8192, PAGES_PER_FILE = 131072 };
+enum { PAGE_BYTES = 8192, PAGES_PER_FILE = 131072, RESTARTPOINT_EVERY_MS = 2000 };
+
+/* While `pgbackrest backup` runs. */
+struct taking {
+    json_t *bad_page;
+    PGconn *standby;          /* For restartpoints, which can take minutes. */
+    uint64_t restartpoint_ms; /* When to ask for the next. 0: pgBackRest does not wait for this standby. */
+};
 
 /* --- Surveys */
 
@@ -96,10 +104,8 @@ void take_recheck(struct job *job)
 }
 
 /* "WARN: invalid page checksums found in file /…/16390 at pages 3-5", or "WARN: page misalignment in file /…: file size" */
-static bool on_line(struct job *job, void *data, const char *line)
+static void note_bad_page(const char *line, json_t **place)
 {
-    static char phase[] = "copying";
-    json_t **place = data;
     const char *file = text_after(line, " in file "), *page = strstr(file, " at page"),
                *end = page != NULL ? page : strstr(file, ": file size");
     if (*place == NULL && strstr(line, "WARN: ") != NULL && end != NULL) {
@@ -108,7 +114,6 @@ static bool on_line(struct job *job, void *data, const char *line)
                       (json_int_t)(page != NULL ? strtoul(page + strcspn(page, "0123456789"), NULL, 10) : 0));
         (void)json_object_set_new(*place, "hash", hash_page(*place));
     }
-    return pgbackrest_on_line(job, phase, line);
 }
 
 /* Without a warning in @place, pgBackRest has taken the file over from an earlier backup. */
@@ -166,14 +171,45 @@ static void add_primary(struct job *job, const json_t *primary, struct names *ar
                                      TEXT("--pg2-port=%" PRIu64, json_count_at(primary, "port"))));
 }
 
+static bool on_line(struct job *job, void *data, const char *line)
+{
+    static char phase[] = "copying";
+    struct taking *taking = data;
+    note_bad_page(line, &taking->bad_page);
+    if (strstr(line, "INFO: wait for replay on the standby") != NULL) {
+        taking->restartpoint_ms = clock_now_ms() + RESTARTPOINT_EVERY_MS;
+    } else if (strstr(line, "INFO: replay on the standby reached") != NULL) {
+        taking->restartpoint_ms = 0;
+    }
+    return pgbackrest_on_line(job, phase, line);
+}
+
+/* pgBackRest asks for one restartpoint, when replay has passed the start of the backup's checkpoint. If replay has not
+ * reached its end by then, pgBackRest waits for a timed one, which can take twice checkpoint_timeout. */
+static bool repeat_restartpoint(struct job *job, void *data)
+{
+    struct taking *taking = data;
+    (void)job;
+    if (taking->restartpoint_ms != 0 && clock_now_ms() >= taking->restartpoint_ms &&
+        PQconsumeInput(taking->standby) && !PQisBusy(taking->standby)) {
+        for (PGresult *result; (result = PQgetResult(taking->standby)) != NULL;) {
+            PQclear(result);
+        }
+        (void)PQsendQuery(taking->standby, "CHECKPOINT");
+        taking->restartpoint_ms = clock_now_ms() + RESTARTPOINT_EVERY_MS;
+    }
+    return false;
+}
+
 void take_backup(struct job *job)
 {
     const json_t *primary = json_object_get(job->arguments, "primary");
     const bool is_full = json_is_true(json_object_get(job->arguments, "full"));
-    json_t *bad_page = NULL;
+    struct taking taking = {0};
     struct survey survey;
     struct names arguments = {0};
-    struct program program = {.has_no_deadline = true, .data = &bad_page, .on_line = on_line};
+    struct program program = {
+        .has_no_deadline = true, .data = &taking, .on_line = on_line, .should_stop = repeat_restartpoint};
     task_yield();
     survey_open(job, &survey);
     json_decref(expire_backups(job, &survey, true));
@@ -191,7 +227,8 @@ void take_backup(struct job *job)
     }
     if (primary != NULL) {
         /* pgBackRest refuses a standby whose last restartpoint is from before a promotion. */
-        PQclear(local_try(job, "CHECKPOINT", &(struct error){0}));
+        taking.standby = local_connect(job, false);
+        PQclear(PQexec(taking.standby, "CHECKPOINT"));
         add_primary(job, primary, &arguments);
     }
     pgbackrest_run(
@@ -200,10 +237,11 @@ void take_backup(struct job *job)
                 .hint = "Remove the cause, and run \"pgregent backup now\". If WAL is not archived, run "
                         "\"pgregent backup setup\" again."));
     names_release(&arguments);
+    PQfinish(taking.standby);
     survey_open(job, &survey);
     const size_t n = survey.catalog.n_backups;
     if (n > 0 && survey.catalog.backups[n - 1].has_bad_pages) {
-        refuse_bad_pages(job, survey.catalog.backups[n - 1].label, bad_page);
+        refuse_bad_pages(job, survey.catalog.backups[n - 1].label, taking.bad_page);
     }
     task_offer(job, json_pack("{s:b}", "is_taken", true)); /* Whatever fails from here on. */
     finish_with_catalog(job, expire_backups(job, &survey, false));
