@@ -476,6 +476,7 @@ static void adopt_prepared(struct job *job, struct primary *primary)
     if (renew_rules(job, primary, new, COPY_COMPLETE) == COPY_COMPLETE) {
         set_mark(job, "copied");
     }
+    job->is_urgent = true; /* The commits of the restored primary wait for this node. */
     job_step(job, "clone.adopted");
 }
 
