@@ -16,7 +16,8 @@
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
-    ASK_EVERY_MS = 1000, /* The agent believes the leader for three seconds. */
+    ASK_EVERY_MS = 1000,     /* The agent believes the leader for three seconds. */
+    ASK_IN_RESTORE_MS = 200, /* Each of its steps waits for an agent's report. */
     RETRY_REJECTED_MS = 10000,
 };
 
@@ -193,7 +194,10 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     contact->told_view = view;
     contact->told_peers = watch->peers;
     contact->asked_ms = now;
-    contact->due_ms = now + ASK_EVERY_MS;
+    const json_t *restore = watch->host->memo(watch->host->data, core->cluster, RESTORE_MEMO);
+    const bool is_awaited = json_is_true(json_object_get(restore, "is_under_way")) &&
+                            json_is_true(json_object_get(restore, "confirmed"));
+    contact->due_ms = now + (is_awaited ? ASK_IN_RESTORE_MS : ASK_EVERY_MS);
     if (contact->link != NULL) {
         agent_link_send(contact->link, &order);
     } else if ((contact->link = agent_link_open(watch->host->loop, &order, on_answer, contact, &err)) ==
