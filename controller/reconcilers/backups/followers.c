@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/json_each.h"
+#include "controller/core/status.h"
 #include "controller/reconcilers/backups/internal.h"
 
 enum { ATTEMPTS_MAX = 6, GRACE_MS = MINUTE_MS, SURRENDER_MS = 5 * MINUTE_MS, IDLE_MS = 100 };
@@ -37,7 +38,8 @@ uint32_t followers_find_awaited(const struct backups *backups, const struct core
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const json_t *task = find_task(backups, core, memo, i);
-        if ((followers_find(core, memo) & NODE_BIT(i)) != 0 && backups_ask_agent(backups, core, i) != NULL &&
+        /* A new leader has heard no agent yet, and a restarted agent goes on with its copy. */
+        if ((followers_find(core, memo) & NODE_BIT(i)) != 0 && !core_host_is_silent(core, i) &&
             !followers_is_prepared(task) && !json_text_is(task, "state", "failed") &&
             backups->copies[i].attempts < ATTEMPTS_MAX) {
             return i;
