@@ -1,23 +1,19 @@
-subdir('backup')
-subdir('barrier')
-subdir('health')
-subdir('pooler')
-subdir('process')
-subdir('supervisor')
-subdir('worker')
+agent_sources = files('activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c',
+  'postmaster.c', 'local_pooler.c', 'settings.c', 'trial.c')
+foreach directory : ['backup', 'barrier', 'configure', 'data', 'discarded', 'health', 'pooler', 'process', 'repair',
+    'repository', 'server', 'supervisor', 'wal', 'worker']
+  subdir(directory)
+endforeach
 
 agent_needs = [admission_dep, cluster_dep, declaration_dep, hooks_dep, keys_dep, pg_dep, policy_dep,
   repository_dep, server_files_dep, vip_dep]
-agent_library = static_library('agent', agent_process_sources, agent_supervisor_sources, agent_worker_sources,
-  agent_backup_sources, agent_barrier_sources, agent_health_sources, agent_pooler_sources,
-  'activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c', 'postmaster.c',
-  'local_pooler.c', 'settings.c', 'trial.c',
+agent_library = static_library('agent', agent_sources,
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
 agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)
 
 # PostgreSQL's programs have no sanitizers, and bring their own libpq. Some bring an older C library too, so the
 # filter names no symbol versions. Before glibc 2.34, dlsym() is in libdl.
-rewind_filter = shared_module('rewind_filter', 'worker/rewind_filter.c', name_prefix: '', include_directories: root,
+rewind_filter = shared_module('rewind_filter', 'repair/rewind_filter.c', name_prefix: '', include_directories: root,
   dependencies: pq.partial_dependency(compile_args: true, includes: true), override_options: ['b_sanitize=none'],
   link_args: ['-nostdlib', '-Wl,--no-as-needed', '-l:libdl.so.2'], install: true, install_dir: paths['privatedir'])
 

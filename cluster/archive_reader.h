@@ -1,4 +1,4 @@
-/* What controllers and agents share about a standby that catches up from the WAL archive (agent/worker/wal_archive.h). */
+/* What controllers and agents share about a standby that catches up from the WAL archive (agent/server/wal_archive.h). */
 #ifndef CLUSTER_ARCHIVE_READER_H
 #define CLUSTER_ARCHIVE_READER_H
 

@@ -9,10 +9,10 @@
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/scratch.h"
 #include "agent/backup/task.h"
-#include "agent/worker/aside.h"
+#include "agent/data/aside.h"
+#include "agent/data/places.h"
+#include "agent/server/server.h"
 #include "agent/worker/local.h"
-#include "agent/worker/places.h"
-#include "agent/worker/server.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 

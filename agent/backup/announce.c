@@ -6,7 +6,7 @@
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/survey.h"
 #include "agent/backup/wal_scan.h"
-#include "agent/worker/wal.h"
+#include "agent/wal/wal.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"

@@ -10,8 +10,8 @@
 
 #include "agent/backup/scratch.h"
 #include "agent/backup/seek.h"
-#include "agent/worker/places.h"
-#include "agent/worker/wal.h"
+#include "agent/data/places.h"
+#include "agent/wal/wal.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 

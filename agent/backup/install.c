@@ -1,7 +1,7 @@
 /* The copy that `pgregent restore` makes, and its way into the data directory.
  *
  *     filled ─► replayed ─► ready ─► sealed ─► the node's data is kept ─► in new/ ─► installed
- *                    └─► prepared ─► the node is re-cloned (agent/worker/prepared.h)
+ *                    └─► prepared ─► the node is re-cloned (agent/repair/prepared.h)
  *
  * Files of those names beside the copy mark the first steps. After that, the place of the files tells how far it is, so a
  * repeated request continues where a killed worker stopped. */
@@ -17,15 +17,15 @@
 #include "agent/backup/scratch.h"
 #include "agent/backup/seek.h"
 #include "agent/backup/task.h"
+#include "agent/data/aside.h"
+#include "agent/data/places.h"
+#include "agent/repair/clone.h"
+#include "agent/server/journal.h"
+#include "agent/server/node.h"
+#include "agent/server/planned_stop.h"
+#include "agent/server/server.h"
 #include "agent/settings.h"
-#include "agent/worker/aside.h"
-#include "agent/worker/clone.h"
-#include "agent/worker/journal.h"
-#include "agent/worker/node.h"
-#include "agent/worker/places.h"
-#include "agent/worker/planned_stop.h"
-#include "agent/worker/server.h"
-#include "agent/worker/wal.h"
+#include "agent/wal/wal.h"
 #include "base/json_stream.h"
 
 static bool is_asked(const struct job *job, const char *flag)

@@ -2,7 +2,7 @@
 #ifndef BACKUP_PGBACKREST_H
 #define BACKUP_PGBACKREST_H
 
-#include "agent/worker/store_call.h"
+#include "agent/repository/store_call.h"
 
 #define REPOSITORY_HINT                                                                                             \
     "Check the network, and the repository's address and keys. To correct those, pass --repo and --repo-config to " \

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "agent/backup/actions.h"
-#include "agent/worker/aside.h"
-#include "agent/worker/listing.h"
+#include "agent/data/aside.h"
+#include "agent/repository/listing.h"
+#include "agent/wal/wal.h"
 #include "agent/worker/local.h"
-#include "agent/worker/wal.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/tenure.h"

@@ -1,4 +1,4 @@
-/* A server beside the node's own, which holds a restored backup (agent/worker/aside.h). A test restore, `restore --beside`
+/* A server beside the node's own, which holds a restored backup (agent/data/aside.h). A test restore, `restore --beside`
  * and a restore of the cluster all begin with one.
  *
  * It is promoted at its target, because a paused recovery keeps the locks of transactions that were open there, such as
@@ -7,7 +7,7 @@
 #define BACKUP_SCRATCH_H
 
 #include "agent/backup/plan.h"
-#include "agent/worker/room.h"
+#include "agent/data/room.h"
 
 enum scratch_use { SCRATCH_PROOF, SCRATCH_BESIDE, SCRATCH_RESTORE };
 

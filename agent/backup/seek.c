@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/worker/listing.h"
-#include "agent/worker/wal.h"
+#include "agent/repository/listing.h"
+#include "agent/wal/wal.h"
 #include "base/memory.h"
 
 enum { ATTEMPTS = 2, CONTROL_BYTES = 512 };

@@ -5,8 +5,8 @@
 
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/task.h"
-#include "agent/worker/listing.h"
-#include "agent/worker/node.h"
+#include "agent/repository/listing.h"
+#include "agent/server/node.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 

@@ -4,8 +4,8 @@
 
 #include <inttypes.h>
 
-#include "agent/worker/catalog.h"
-#include "agent/worker/store.h"
+#include "agent/repository/catalog.h"
+#include "agent/repository/store.h"
 #include "cluster/tenure.h"
 
 struct survey {

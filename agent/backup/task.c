@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "agent/answer.h"
+#include "agent/data/aside.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
-#include "agent/worker/aside.h"
-#include "agent/worker/store.h"
+#include "agent/repository/store.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/repository.h"

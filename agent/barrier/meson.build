@@ -1,2 +1,2 @@
 # `pgregent-agent --barrier`, the only part of the agent that has a capability.
-agent_barrier_sources = files('barrier.c', 'sockets.c', 'table.c')
+agent_sources += files('barrier.c', 'sockets.c', 'table.c')

@@ -1,5 +1,5 @@
 # What the agent does for this host's PgBouncer.
-agent_pooler_sources = files(
+agent_sources += files(
   'catalog_digest.c', 'console.c', 'debts.c',
   'eviction.c', 'gate.c', 'lost_hosts.c', 'pauses.c',
   'pool_files.c', 'pool_lists.c', 'pool_rules.c', 'pool_sizer.c',

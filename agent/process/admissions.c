@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/configure/admit.h"
 #include "agent/files.h"
 #include "agent/lock.h"
 #include "agent/process/operation.h"
-#include "agent/worker/admit.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/admission.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "agent/answer.h"
-#include "agent/worker/store.h"
 #include "agent/backup/task.h"
+#include "agent/discarded/kept.h"
 #include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
@@ -18,10 +18,10 @@
 #include "agent/process/parts.h"
 #include "agent/process/passwords.h"
 #include "agent/process/revocations.h"
-#include "agent/trial.h"
-#include "agent/worker/archiver.h"
-#include "agent/worker/kept.h"
 #include "agent/process/verbs.h"
+#include "agent/repository/store.h"
+#include "agent/trial.h"
+#include "agent/wal/archiver.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/lobby.h"

@@ -1,5 +1,5 @@
 # The agent's own process, which never blocks.
-agent_process_sources = files(
+agent_sources += files(
   'admissions.c', 'control.c', 'direct.c', 'expiry.c', 'old_lookup.c', 'operation.c', 'own_database.c',
   'own_roles.c', 'passwords.c', 'restarter.c', 'revocations.c', 'schedule.c', 'space.c', 'trial_watch.c', 'vip.c',
   'verbs.c', 'vip_policy.c')

@@ -4,9 +4,9 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
+#include "agent/data/places.h"
 #include "agent/files.h"
 #include "agent/process/parts.h"
-#include "agent/worker/places.h"
 #include "base/clock.h"
 #include "cluster/full_disk.h"
 

@@ -6,7 +6,7 @@ has_system_error() { # TEXT
     [[ $1 == *': '@(No space|Input/output|Cannot allocate|Read-only|Too many|Disk quota|Permission denied|Stale file)* ]]
 }
 
-# pg_rewind has failed without changing anything. The proofs are those of agent/worker/proof.c.
+# pg_rewind has failed without changing anything. The proofs are those of agent/server/proof.c.
 wait_or_ask_for_clone() { # OUTPUT
     local proofs='needs to use either data checksums|find common ancestor|find previous WAL record|read WAL record'
     proofs+='|not a valid end point|record type is not recognized|\.history" for reading: No such file|in history file'

@@ -150,7 +150,7 @@ await_shutdown() { # PROCESS BUDGET_MS
             fi
             if ((now - begin >= limit)) && [[ -z $has_held ]] && hold_archiver && [[ -n $archiver ]]; then
                 has_held=true
-                limit=$(($2 * 3 / 4 - 4000)) # As archiver_limit_ms() in agent/worker/shutdown.c.
+                limit=$(($2 * 3 / 4 - 4000)) # As archiver_limit_ms() in agent/server/shutdown.c.
                 await_archiver $(((limit > $2 / 3 ? limit : $2 / 3) - (now - begin)))
                 read_clock
                 [[ -n $archiver ]] || next=$((now - begin + 250)) # The shutdown may end by itself now.
@@ -319,7 +319,7 @@ stop_at_once() {
     [[ -z $node_service ]] || systemctl stop --no-block "$node_service"
 }
 
-# As archive_disown() in agent/worker/archive.c: after a promotion, the node archives nothing that it has from an earlier role.
+# As archive_disown() in agent/wal/archive.c: after a promotion, the node archives nothing that it has from an earlier role.
 disown_wal() {
     local file statuses=$node_data/pg_wal/archive_status
     [[ $(show_setting archive_mode) == on ]] || return 0

@@ -70,7 +70,7 @@ static const char *polkit_rule(const char *service)
         quote_yaml(text_printf("%s.service", service)));
 }
 
-/* The very commands of agent/worker/unit.c. */
+/* The very commands of agent/server/unit.c. */
 static const char *sudo_rule(const char *service)
 {
     struct text text;

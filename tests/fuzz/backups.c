@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "agent/backup/wal_scan.h"
-#include "agent/worker/catalog.h"
-#include "agent/worker/store.h"
+#include "agent/repository/catalog.h"
+#include "agent/repository/store.h"
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"

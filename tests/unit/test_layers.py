@@ -20,6 +20,12 @@ LAYERS = [
     "setup/services",
     "setup/survey setup/container setup/leave health hooks agent",
     "agent/barrier agent/health agent/worker agent/supervisor cli controller/core",
+    "agent/wal",
+    "agent/repository",
+    "agent/server",
+    "agent/data agent/discarded",
+    "agent/configure",
+    "agent/repair",
     "agent/pooler agent/backup",
     "agent/process cli/setup cli/backup controller/service/config controller/act/action"
     " controller/core/format1",

@@ -1,5 +1,5 @@
 /* A verified standby gets the WAL that its primary has removed from the archive, through its agent's reader
- * (agent/worker/wal_reader.h). Only the claimed session opens and closes that (R8), and a freeze closes it too. */
+ * (agent/server/wal_reader.h). Only the claimed session opens and closes that (R8), and a freeze closes it too. */
 #ifndef STEPS_CATCH_UP_H
 #define STEPS_CATCH_UP_H
 

@@ -1,4 +1,4 @@
-/* Collects the agents' reports on what repairs have discarded (agent/worker/kept.h) in a memo, so that they outlast the
+/* Collects the agents' reports on what repairs have discarded (agent/discarded/kept.h) in a memo, so that they outlast the
  * leader and the node's host. Only known members are kept. controller/service/api/discarded.c shows them. */
 #include <stdio.h>
 #include <string.h>

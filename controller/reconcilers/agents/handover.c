@@ -1,4 +1,4 @@
-/* A host that is about to stop its server waits for the leader's answer (agent/worker/planned_stop.h). A primary is switched
+/* A host that is about to stop its server waits for the leader's answer (agent/server/planned_stop.h). A primary is switched
  * over first, and a standby leaves the synchronous set and the read pools. Whatever fails, the answer comes: the stop
  * then looks like a crash. Nothing is stored, because the agent tells each new leader that it is waiting.
  *

@@ -48,7 +48,7 @@ enum {
 
 /* The statistics lack the last segment, which is archived after they are saved. But a rewind or clone, which would replace
  * the status files, discards them. So does any start as a standby before PostgreSQL 15. A status file that
- * is not empty was written by a rejoin (agent/worker/archive.h). */
+ * is not empty was written by a rejoin (agent/wal/archive.h). */
 static const char former_sql[] =
     "SELECT string_agg(name, ' ') FROM pg_ls_archive_statusdir(), pg_stat_archiver"
     " WHERE name ~ '^[0-9A-F]+([.]history)?[.]done$' AND size = 0 AND last_archived_wal IS NOT NULL";

@@ -53,7 +53,7 @@ void progress_note_primary(struct archive_progress *progress, const struct recor
 /* @names lists the files that the primary of the parent timeline has marked as archived. */
 void progress_note_former(struct archive_progress *progress, const struct record *record, const char *names);
 
-/* Settle inherited files, oldest first, by the answer of the primary's agent (agent/worker/archive.h). */
+/* Settle inherited files, oldest first, by the answer of the primary's agent (agent/wal/archive.h). */
 void progress_note_agent(struct archive_progress *progress, const struct record *record, const json_t *answer,
                          int64_t now_ms);
 

@@ -65,7 +65,7 @@ static int check_target(const struct run *run, const struct server *server)
                : GO_ON;
 }
 
-/* As agent/worker/discard.c: the server stays, fenced, if it has commits that may have been acknowledged. */
+/* As agent/discarded/discard.c: the server stays, fenced, if it has commits that may have been acknowledged. */
 static bool is_held(struct world *world, const struct run *run, struct server *server)
 {
     const struct server *upstream = &world->servers[run->command.upstream];

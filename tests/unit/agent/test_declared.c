@@ -8,13 +8,13 @@
 #include <unistd.h>
 #include <cmocka.h>
 
-#include "cluster/permission.h"
+#include "agent/configure/effect.h"
+#include "agent/configure/snapshot.h"
+#include "agent/server/own_files.h"
 #include "agent/settings.h"
 #include "agent/trial.h"
-#include "agent/worker/effect.h"
-#include "agent/worker/own_files.h"
-#include "agent/worker/snapshot.h"
 #include "base/json_stream.h"
+#include "cluster/permission.h"
 
 #define BEGIN "# BEGIN pgregent declared\n"
 #define END   "# END pgregent declared\n"

@@ -7,9 +7,9 @@
 
 #include <cmocka.h>
 
-#include "agent/worker/fork.h"
-#include "agent/worker/kept.h"
-#include "agent/worker/waldump.h"
+#include "agent/discarded/kept.h"
+#include "agent/discarded/waldump.h"
+#include "agent/wal/fork.h"
 #include "base/json_stream.h"
 
 enum { FORK_LSN = 0x100 };

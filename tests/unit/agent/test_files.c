@@ -8,11 +8,11 @@
 
 #include "agent/config.h"
 #include "agent/postmaster.h"
+#include "agent/repair/copy.h"
+#include "agent/server/unit.h"
 #include "agent/settings.h"
-#include "agent/worker/copy.h"
+#include "agent/wal/wal.h"
 #include "agent/worker/program.h"
-#include "agent/worker/unit.h"
-#include "agent/worker/wal.h"
 #include "base/file.h"
 
 static char directory[] = "/tmp/pgregent-agent-XXXXXX";

@@ -7,14 +7,14 @@
 #include <cmocka.h>
 
 #include "agent/activity.h"
-#include "agent/worker/archiver.h"
-#include "agent/worker/backoff.h"
-#include "agent/worker/choice.h"
-#include "agent/worker/places.h"
-#include "agent/worker/proof.h"
-#include "agent/worker/room.h"
-#include "agent/worker/source.h"
-#include "agent/worker/wal_reader.h"
+#include "agent/data/places.h"
+#include "agent/data/room.h"
+#include "agent/repair/backoff.h"
+#include "agent/repair/choice.h"
+#include "agent/repair/source.h"
+#include "agent/server/proof.h"
+#include "agent/server/wal_reader.h"
+#include "agent/wal/archiver.h"
 
 #define NO_CHECKPOINT "pg_rewind: error: could not find previous WAL record at 0/3000100"
 #define NO_SEGMENT    "pg_rewind: error: could not open file \"/d/pg_wal/000000010000000000000003\": "

@@ -1,2 +1,2 @@
-test('archive', executable('test_archive', 'test_archive.c', '../../../agent/worker/archive.c', c_args: '-D_GNU_SOURCE',
+test('archive', executable('test_archive', 'test_archive.c', '../../../agent/wal/archive.c', c_args: '-D_GNU_SOURCE',
   dependencies: [archive_dep, cmocka]), suite: 'unit')

@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/worker/archive.h"
+#include "agent/wal/archive.h"
 #include "controller/reconcilers/archive/progress.h"
 
 #define SEGMENT UINT64_C(0x1000000)

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "agent/worker/catalog.h"
+#include "agent/repository/catalog.h"
 #include "base/text.h"
 
 #define MB        (UINT64_C(1) << 20)

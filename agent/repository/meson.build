@@ -1,0 +1,2 @@
+# The backup repositories that this host knows, and their contents.
+agent_sources += files('catalog.c', 'listing.c', 'store.c', 'store_call.c')
