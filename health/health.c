@@ -21,24 +21,6 @@ enum { LOGIN_EVERY_MS = 30000 };
 
 /* --- The timer */
 
-static void on_tick(uv_timer_t *timer);
-
-void watched_stir(struct cluster *cluster)
-{
-    cluster->stirred_ms = uv_now(cluster->health->loop);
-}
-
-void watched_raise_alert(struct cluster *cluster)
-{
-    struct health *health = cluster->health;
-    bool was_calm = uv_now(health->loop) >= cluster->alert_until_ms;
-    cluster->alert_until_ms = uv_now(health->loop) + ALERT_MS;
-    if (was_calm) {
-        health->due_clock_ms = clock_now_ms();
-        (void)uv_timer_start(&health->timer, on_tick, 0, 0);
-    }
-}
-
 /* Long before anything can be said, it is time to look closely: here, and at the others of the cluster. */
 static bool has_worry(const struct watched *node, uint64_t now)
 {
@@ -56,7 +38,7 @@ static void look_after(struct watched *node, uint64_t now, bool stalled)
     struct cluster *cluster = node->cluster;
     bool worried = !stalled && has_worry(node, now);
     if (worried && !node->worried) {
-        watched_raise_alert(cluster);
+        pace_raise_alert(cluster);
     }
     node->worried = worried;
     if (node->kept != NULL && node->kept->waiting) {
@@ -219,8 +201,8 @@ void health_watch(struct health *health, const struct settings *settings, const 
     for (unsigned i = 0; i < n_nodes; i++) {
         if ((known & (1U << i)) == 0) {
             add_node(cluster, &nodes[i]);
-            watched_stir(cluster);
-            watched_raise_alert(cluster);
+            pace_note_change(cluster);
+            pace_raise_alert(cluster);
         }
     }
 }
@@ -252,7 +234,7 @@ void health_heed(struct health *health, const struct observation *report, bool l
     if (is_news && node->observation.verdict == VERDICT_UP) {
         node->logins.own_ms =
             node->fresh == NULL && report->verdict != VERDICT_DOWN ? 0 : node->logins.own_ms;
-        watched_raise_alert(node->cluster);
+        pace_raise_alert(node->cluster);
     }
 }
 
@@ -285,21 +267,21 @@ void health_set_follower(struct health *health, bool is_follower)
 {
     health->is_follower = is_follower;
     for (struct cluster *cluster = health->clusters; cluster != NULL; cluster = cluster->next) {
-        watched_stir(cluster);
+        pace_note_change(cluster);
     }
 }
 
 uint64_t health_quiet_ms(const struct health *health, const char *cluster_name)
 {
     const struct cluster *cluster = find_cluster(health, cluster_name);
-    return cluster == NULL ? 0 : uv_now(health->loop) - cluster->stirred_ms;
+    return cluster == NULL ? 0 : uv_now(health->loop) - cluster->changed_ms;
 }
 
 void health_stir(struct health *health, const char *cluster_name)
 {
     struct cluster *cluster = find_cluster(health, cluster_name);
     if (cluster != NULL) {
-        watched_stir(cluster);
+        pace_note_change(cluster);
     }
 }
 
@@ -331,6 +313,7 @@ int health_new(const struct health_options *options, struct health **ret_health)
     health->probed = options->probed;
     health->data = options->data;
     health->timer.data = health;
+    health->on_tick = on_tick;
     health->login_every_ms = options->login_every_ms != 0 ? options->login_every_ms : LOGIN_EVERY_MS;
     (void)snprintf(health->application_name, sizeof health->application_name, "pgregent-probe/%s",
                    options->controller);

@@ -212,7 +212,7 @@ static void on_read(struct pg_query *query, const struct error *err)
         measure_lag(node, link);
         if (strcmp(link->memory.state, node->state) != 0) {
             (void)memcpy(node->state, link->memory.state, sizeof node->state);
-            watched_stir(node->cluster);
+            pace_note_change(node->cluster);
         }
     } else {
         link->memory = (struct probe_memory){.prepared = false};
@@ -225,7 +225,7 @@ static void on_read(struct pg_query *query, const struct error *err)
 
 void links_reread_files(struct watched *node, bool is_login)
 {
-    if (node->kept != NULL && ((is_login && node->cluster->stirred_ms >= node->reread_ms) ||
+    if (node->kept != NULL && ((is_login && node->cluster->changed_ms >= node->reread_ms) ||
                                loop_ms(node) - node->reread_ms >= node->cluster->health->login_every_ms)) {
         node->reread_ms = loop_ms(node);
         node->kept->memory.loaded[0] = '\0';
@@ -268,7 +268,7 @@ static void on_kept_end(struct pg_session *session, void *data, const struct err
         links_log_in(node);
     }
     if (node->observation.verdict != VERDICT_DOWN) {
-        watched_raise_alert(node->cluster);
+        pace_raise_alert(node->cluster);
     }
     report_judge(node, false);
 }
@@ -300,7 +300,7 @@ static void on_login(struct pg_session *session, void *data, const struct error 
     }
     node->stopped_ms = 0;
     if (err != NULL) {
-        watched_stir(node->cluster);
+        pace_note_change(node->cluster);
     }
     links_watch_transport(node, link);
     if (pg_session_heard(session)) {

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/clock.h"
+
 enum {
     ALERT_TICK_MS = 50,
     FIRST_TICK_MS = 10,   /* Standbys notice the end of a killed primary 2 to 8 ms after it. */
@@ -28,7 +30,7 @@ bool pace_is_calm(const struct cluster *cluster)
 
 bool pace_is_resting(const struct cluster *cluster)
 {
-    return pace_is_calm(cluster) && uv_now(cluster->health->loop) - cluster->stirred_ms >= REST_AFTER_MS;
+    return pace_is_calm(cluster) && uv_now(cluster->health->loop) - cluster->changed_ms >= REST_AFTER_MS;
 }
 
 /* What changes on one node may show on another, in what its pulse leaves out. */
@@ -181,4 +183,20 @@ bool pace_leaves_to_stop(const struct watched *node, uint64_t now)
 {
     return node->is_stop_expected && node->stopped_ms != 0 &&
            now - node->stopped_ms < node->cluster->settings.down_after_ms / 3;
+}
+
+void pace_note_change(struct cluster *cluster)
+{
+    cluster->changed_ms = uv_now(cluster->health->loop);
+}
+
+void pace_raise_alert(struct cluster *cluster)
+{
+    struct health *health = cluster->health;
+    bool was_calm = uv_now(health->loop) >= cluster->alert_until_ms;
+    cluster->alert_until_ms = uv_now(health->loop) + ALERT_MS;
+    if (was_calm) {
+        health->due_clock_ms = clock_now_ms();
+        (void)uv_timer_start(&health->timer, health->on_tick, 0, 0);
+    }
 }

@@ -10,6 +10,11 @@ enum {
     TEST_EVERY_MS = 2000,
 };
 
+/* Ends the rest of @cluster. */
+void pace_note_change(struct cluster *cluster);
+/* Brings the next tick forward, unless an alert is on already. */
+void pace_raise_alert(struct cluster *cluster);
+
 bool pace_is_calm(const struct cluster *cluster);
 bool pace_is_resting(const struct cluster *cluster);
 

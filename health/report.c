@@ -119,8 +119,8 @@ void report_judge(struct watched *node, bool answered)
             observation->cluster, observation->node, verdict_names[verdict], *code == '\0' ? "-" : code,
             observation->message, observation->node, verdict_names[verdict]);
         observation->verdict = verdict;
-        watched_stir(node->cluster);
-        watched_raise_alert(node->cluster);
+        pace_note_change(node->cluster);
+        pace_raise_alert(node->cluster);
         answered = true;
     }
     if (report_finds_fault(observation) || node->worried ||

@@ -61,7 +61,7 @@ struct cluster {
     bool dropped;
     struct settings settings;
     uint64_t alert_until_ms;
-    uint64_t stirred_ms; /* See health_quiet_ms(). */
+    uint64_t changed_ms; /* See health_quiet_ms(). */
     uint64_t moved_ms;   /* When the pulse of a node last changed. */
     uint64_t doubted_ms; /* When this or another controller last found any fault with a node. */
     struct lag_history history;
@@ -71,6 +71,7 @@ struct cluster {
 struct health {
     uv_loop_t *loop;
     uv_timer_t timer;
+    uv_timer_cb on_tick;
     uint64_t due_clock_ms; /* The next tick. */
     char application_name[64];
     char passfile[PATH_SIZE_MAX];
@@ -86,9 +87,6 @@ struct health {
     void *data;
     struct cluster *clusters;
 };
-
-void watched_stir(struct cluster *cluster);
-void watched_raise_alert(struct cluster *cluster);
 
 static inline uint64_t loop_ms(const struct watched *node)
 {
