@@ -25,13 +25,13 @@
  *   start    Begins the task "id" of a "kind", and answers at once. It does nothing if that task runs or has ended.
  *   clear    Ends the task "id" in "slot", and removes what it has left.
  *   release  Deletes the data that restores have kept; or "only" that of one epoch.
- *   announce Puts the cluster's tenures (cluster/tenure.h) and a sign of life into the repository. If the node "is_primary"
+ *   announce Puts the cluster's promotions (cluster/promotion.h) and a sign of life into the repository. If the node "is_primary"
  *            and knows more about the last one, it only returns that as "completed".
  *   final    On the primary that a restore has stopped: the result has the "lsn" before which all its commits lie.
  *   salvage  Archives what that primary could not, from the kept data.
  *
  * With each goes "own", what the leader knows of the cluster's repository: its "location" and "stanza"; "timelines", the
- * names of the tenures; "archived_lsn", up to which the primary has archived, and whether it still "is_archiving";
+ * names of the promotions; "archived_lsn", up to which the primary has archived, and whether it still "is_archiving";
  * "damaged" files; and the last survey's "gap" and "surveyed_lsn".
  *
  * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced. With

@@ -277,7 +277,7 @@ uint64_t health_quiet_ms(const struct health *health, const char *cluster_name)
     return cluster == NULL ? 0 : uv_now(health->loop) - cluster->changed_ms;
 }
 
-void health_stir(struct health *health, const char *cluster_name)
+void health_end_rest(struct health *health, const char *cluster_name)
 {
     struct cluster *cluster = find_cluster(health, cluster_name);
     if (cluster != NULL) {

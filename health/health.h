@@ -67,7 +67,7 @@ void health_set_follower(struct health *health, bool is_follower);
  * holds, since it takes one of those to change the settings or the catalogs. */
 uint64_t health_quiet_ms(const struct health *health, const char *cluster_name);
 /* Ends the rest, for a change that the probes cannot see. */
-void health_stir(struct health *health, const char *cluster_name);
+void health_end_rest(struct health *health, const char *cluster_name);
 
 /* Whether all clusters are calm and have been at rest for some seconds. */
 bool health_is_resting(const struct health *health);

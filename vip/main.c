@@ -17,7 +17,7 @@
 #include "vip/connections.h"
 #include "vip/filter.h"
 #include "vip/neighbors.h"
-#include "vip/tenure.h"
+#include "vip/ownership.h"
 
 enum {
     EXIT_BAD_CONFIGURATION = 2,
@@ -40,8 +40,8 @@ static const char usage[] = "usage: pgregent-vip [--config FILE] [--before-poole
 static struct vip_config config;
 static volatile sig_atomic_t is_ending;
 static struct {
-    struct tenure tenure;
-    struct tenure_facts facts;
+    struct ownership ownership;
+    struct ownership_facts facts;
     struct neighbors neighbors;
     struct vip_answer answer;
     bool is_closed[VIP_PORTS_NR]; /* In the filter. */
@@ -97,7 +97,7 @@ static bool apply_filter(uint64_t now)
     bool is_due = is_flushed || holder.filtered_ms == 0,
          is_stale = now - holder.filtered_ms >= FILTER_EVERY_MS;
     for (enum vip_port port = 0; port < VIP_PORTS_NR; port++) {
-        bool is_closed = config.ports[port] != 0 && holder.tenure.closed_ms[port] != 0;
+        bool is_closed = config.ports[port] != 0 && holder.ownership.closed_ms[port] != 0;
         is_due |=
             is_closed != holder.is_closed[port] || (is_stale && (is_closed || holder.answer.is_unfiltered));
         holder.is_closed[port] = is_closed;
@@ -123,12 +123,12 @@ static bool apply_filter(uint64_t now)
 
 static void tell_neighbors(uint64_t now)
 {
-    const struct tenure *tenure = &holder.tenure;
-    bool is_new = now - tenure->since_ms < VIP_RIVAL_MS;
-    bool is_probing = tenure_is_probing(tenure, now);
+    const struct ownership *ownership = &holder.ownership;
+    bool is_new = now - ownership->since_ms < VIP_RIVAL_MS;
+    bool is_probing = ownership_is_probing(ownership, now);
     uint64_t every_ms = is_probing ? PROBE_EVERY_MS : is_new ? ANNOUNCE_EVERY_MS : REMIND_EVERY_MS;
-    if ((tenure->state != TENURE_PROBING && tenure->state != TENURE_HELD) ||
-        (holder.sent_ms >= tenure->since_ms && now - holder.sent_ms < every_ms)) {
+    if ((ownership->state != OWNERSHIP_PROBING && ownership->state != OWNERSHIP_HELD) ||
+        (holder.sent_ms >= ownership->since_ms && now - holder.sent_ms < every_ms)) {
         return;
     }
     holder.sent_ms = now;
@@ -145,45 +145,45 @@ static void tell_neighbors(uint64_t now)
 /* No client may be refused: the filter is in place before the address comes, and until it has gone. */
 static void step(void)
 {
-    struct tenure *tenure = &holder.tenure;
+    struct ownership *ownership = &holder.ownership;
     uint64_t now = clock_now_ms();
-    bool held = tenure_holds(tenure), is_due = now - holder.surveyed_ms >= RENEW_EVERY_MS;
+    bool held = ownership_holds(ownership), is_due = now - holder.surveyed_ms >= RENEW_EVERY_MS;
     holder.surveyed_ms = is_due ? now : holder.surveyed_ms;
     holder.facts.is_missing = is_due && !survey();
-    if (holder.facts.is_missing && tenure->state == TENURE_HELD) {
-        tenure->since_ms = now; /* It was removed, and has to be announced anew. */
+    if (holder.facts.is_missing && ownership->state == OWNERSHIP_HELD) {
+        ownership->since_ms = now; /* It was removed, and has to be announced anew. */
     }
     if (neighbors_find_rival(&holder.neighbors, holder.rival)) {
-        tenure->rival_ms = now;
+        ownership->rival_ms = now;
     }
     holder.facts.is_ending = is_ending;
-    if (tenure->state == TENURE_FREE) {
+    if (ownership->state == OWNERSHIP_FREE) {
         uint8_t chance = 0;
         holder.facts.jitter_ms = getrandom(&chance, sizeof chance, GRND_NONBLOCK) > 0 ? chance : 0;
     }
-    tenure_step(tenure, &holder.facts, now);
-    if (held && !tenure_holds(tenure)) {
+    ownership_step(ownership, &holder.facts, now);
+    if (held && !ownership_holds(ownership)) {
         unsigned n = holder.neighbors.fd < 0 ? 0 : connections_abort(&config, 0);
         interface_remove(&holder.neighbors.interface, &config.address);
         log_info("vip.released", "address=%s connections=%u msg=\"released the virtual address\"",
                  config.address.text, n);
     }
     bool has_filtered = apply_filter(now);
-    if (tenure_holds(tenure) && tenure->request.is_standby && (has_filtered || is_due)) {
+    if (ownership_holds(ownership) && ownership->request.is_standby && (has_filtered || is_due)) {
         (void)connections_abort(&config,
                                 config.ports[VIP_SERVER]); /* They got in while there was no filter. */
     }
-    if (tenure_holds(tenure) && (is_due || !held)) {
+    if (ownership_holds(ownership) && (is_due || !held)) {
         renew();
     }
-    if (tenure_holds(tenure) && !held) {
+    if (ownership_holds(ownership) && !held) {
         log_info("vip.taken", "address=%s msg=\"took the virtual address\"", config.address.text);
     }
     if (holder.facts.is_possible) {
         tell_neighbors(now);
     }
     for (enum vip_port port = 0; port < VIP_PORTS_NR; port++) {
-        if (holder.is_closed[port] && now - tenure->closed_ms[port] < VIP_DRAIN_MS) {
+        if (holder.is_closed[port] && now - ownership->closed_ms[port] < VIP_DRAIN_MS) {
             connections_find(&config, holder.facts.has_connections);
             break;
         }
@@ -194,12 +194,12 @@ static size_t compose_answer(char ret_bytes[VIP_MESSAGE_SIZE])
 {
     struct vip_answer answer = holder.answer;
     uint64_t now = clock_now_ms();
-    answer.holds = tenure_holds(&holder.tenure) && holder.facts.is_possible;
-    answer.is_pooler_stopped = tenure_is_pooler_stopped(&holder.tenure, now);
+    answer.holds = ownership_holds(&holder.ownership) && holder.facts.is_possible;
+    answer.is_pooler_stopped = ownership_is_pooler_stopped(&holder.ownership, now);
     for (enum vip_port port = 0; port < VIP_PORTS_NR; port++) {
-        answer.is_drained[port] = tenure_is_drained(&holder.tenure, &holder.facts, port, now);
+        answer.is_drained[port] = ownership_is_drained(&holder.ownership, &holder.facts, port, now);
     }
-    if (tenure_is_contested(&holder.tenure, now)) {
+    if (ownership_is_contested(&holder.ownership, now)) {
         (void)memcpy(answer.rival, holder.rival, sizeof answer.rival);
     }
     return vip_answer_encode(&answer, ret_bytes);
@@ -211,13 +211,13 @@ static void serve(int fd)
     struct sockaddr_un sender;
     socklen_t size = sizeof sender;
     struct vip_request request;
-    enum tenure_state state = holder.tenure.state;
+    enum ownership_state state = holder.ownership.state;
     (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1,
-               state == TENURE_PROBING || state == TENURE_LEAVING ? BUSY_TICK_MS : TICK_MS);
+               state == OWNERSHIP_PROBING || state == OWNERSHIP_LEAVING ? BUSY_TICK_MS : TICK_MS);
     ssize_t length = recvfrom(fd, bytes, sizeof bytes, 0, (struct sockaddr *)&sender, &size);
     bool is_asked = length > 0 && vip_request_decode(bytes, (size_t)length, &request);
     if (is_asked) {
-        tenure_hear(&holder.tenure, &request);
+        ownership_hear(&holder.ownership, &request);
     }
     step();
     if (is_asked) {
@@ -244,12 +244,12 @@ static int run(void)
     }
     if (survey()) { /* After a crash. Its clients stay connected if the agent still wants it. */
         uint64_t now = clock_now_ms();
-        holder.tenure =
-            (struct tenure){.state = TENURE_HELD,
-                            .since_ms = now,
-                            .request = {.order = VIP_OFFER, .is_open = {false, true}, .sent_ms = now}};
+        holder.ownership =
+            (struct ownership){.state = OWNERSHIP_HELD,
+                               .since_ms = now,
+                               .request = {.order = VIP_OFFER, .is_open = {false, true}, .sent_ms = now}};
     }
-    while (!is_ending || tenure_holds(&holder.tenure)) {
+    while (!is_ending || ownership_holds(&holder.ownership)) {
         serve(fd);
     }
     return EXIT_SUCCESS;

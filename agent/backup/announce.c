@@ -1,4 +1,4 @@
-/* Writes the record of the timelines (cluster/tenure.h) into the repository. */
+/* Writes the record of the timelines (cluster/promotion.h) into the repository. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,24 +12,24 @@
 #include "base/memory.h"
 
 /* Only the node that has begun the timeline is sure to have the cluster's version of it. */
-static void complete(struct job *job, struct tenure *tenure)
+static void complete(struct job *job, struct promotion *promotion)
 {
     struct wal wal;
-    if (tenure->fingerprint != 0 || !json_is_true(json_object_get(job->arguments, "is_primary"))) {
+    if (promotion->fingerprint != 0 || !json_is_true(json_object_get(job->arguments, "is_primary"))) {
         return;
     }
-    char *history = file_load(TEXT("%s/pg_wal/%s", job->data, HISTORY_FILE(tenure->timeline)));
+    char *history = file_load(TEXT("%s/pg_wal/%s", job->data, HISTORY_FILE(promotion->timeline)));
     const struct position parent = history_find_parent(history != NULL ? history : "");
     free(history);
-    if (parent.timeline == 0 || parent.timeline >= tenure->timeline || !wal_open(job, job->data, &wal)) {
+    if (parent.timeline == 0 || parent.timeline >= promotion->timeline || !wal_open(job, job->data, &wal)) {
         return;
     }
-    const struct position start = {tenure->timeline, parent.lsn - parent.lsn % wal.segment_bytes};
+    const struct position start = {promotion->timeline, parent.lsn - parent.lsn % wal.segment_bytes};
     unsigned char *segment = allocate(wal.segment_bytes);
-    tenure->parent = parent.timeline;
-    tenure->fork = parent.lsn;
+    promotion->parent = parent.timeline;
+    promotion->fork = parent.lsn;
     if (wal_read(&wal, start, segment, wal.segment_bytes) && wal_has_page(&wal, start)) {
-        tenure->fingerprint = wal_scan_fingerprint(segment, wal.segment_bytes, parent.lsn);
+        promotion->fingerprint = wal_scan_fingerprint(segment, wal.segment_bytes, parent.lsn);
     }
     free(segment);
 }
@@ -53,24 +53,24 @@ static void put(struct job *job, const struct survey *survey, const char *name)
 void timelines_announce(struct job *job)
 {
     struct survey survey;
-    struct tenure tenure;
-    char name[TENURE_NAME_SIZE];
+    struct promotion promotion;
+    char name[PROMOTION_NAME_SIZE];
     json_t *names = json_deep_copy(json_object_get(json_object_get(job->arguments, "own"), "timelines"));
     const size_t last = json_array_size(names) - 1;
     if (!json_is_string(json_array_get(names, last)) ||
-        !tenure_parse(json_string_value(json_array_get(names, last)), &tenure)) {
+        !promotion_parse(json_string_value(json_array_get(names, last)), &promotion)) {
         job_refuse(job, PROBLEM(.code = "request_invalid", .message = "the request names no timeline"));
     }
-    complete(job, &tenure);
+    complete(job, &promotion);
     /* The leader stores it first, since the repository may be away until that WAL is gone. */
-    if (strcmp(tenure_format(&tenure, name), json_string_value(json_array_get(names, last))) != 0) {
+    if (strcmp(promotion_format(&promotion, name), json_string_value(json_array_get(names, last))) != 0) {
         job->result = json_pack("{s:s}", "completed", name);
         return;
     }
     survey_open(job, &survey);
     survey_read_archive(job, &survey);
     JSON_EACH (item, survey.own != NULL ? names : NULL) {
-        if (json_is_string(item) && tenure_parse(json_string_value(item), &(struct tenure){0}) &&
+        if (json_is_string(item) && promotion_parse(json_string_value(item), &(struct promotion){0}) &&
             json_object_get(survey.top, json_string_value(item)) == NULL) {
             put(job, &survey, json_string_value(item));
         }
@@ -79,13 +79,13 @@ void timelines_announce(struct job *job)
         return;
     }
     /* For pgBackRest's own restores. */
-    const char *history = TEXT("%s/pg_wal/%s", job->data, HISTORY_FILE(tenure.timeline));
-    if (json_object_get(survey.top, HISTORY_FILE(tenure.timeline)) == NULL && path_exists(history) &&
+    const char *history = TEXT("%s/pg_wal/%s", job->data, HISTORY_FILE(promotion.timeline));
+    if (json_object_get(survey.top, HISTORY_FILE(promotion.timeline)) == NULL && path_exists(history) &&
         json_is_true(json_object_get(job->arguments, "is_primary"))) {
         push(job, &survey, history);
     }
     const uint32_t newest = timelines_find_newest_own(&survey, UINT32_MAX);
-    if (newest > tenure.timeline && timelines_find(&survey, newest) == NULL) {
+    if (newest > promotion.timeline && timelines_find(&survey, newest) == NULL) {
         put(job, &survey, timelines_name_foreign(newest, name));
     }
     put(job, &survey, SIGN_OF_LIFE);

@@ -74,7 +74,7 @@ static void list_wal(struct job *job, struct plan *plan, uint64_t bound)
 {
     struct survey *survey = &plan->survey;
     struct catalog *catalog = &survey->catalog;
-    const struct tenure *tenure = timelines_find(survey, survey->timeline);
+    const struct promotion *promotion = timelines_find(survey, survey->timeline);
     const uint64_t first = plan->backup->first.lsn, end = catalog_find_end(catalog);
     bound = bound < end ? bound : end;
     if (json_text_is(job->arguments, "action", "plan") && bound > first + 2 * GLANCE_BYTES) {
@@ -83,9 +83,9 @@ static void list_wal(struct job *job, struct plan *plan, uint64_t bound)
     }
     survey_list(job, survey, first, bound);
     survey_verify(job, survey, first);
-    if (tenure != NULL && tenure->kind == TENURE_RESTORE && tenure->fork > catalog->known_end) {
+    if (promotion != NULL && promotion->kind == PROMOTION_RESTORE && promotion->fork > catalog->known_end) {
         catalog->known_end =
-            tenure->fork; /* What is archived before that is an earlier state than the restored one. */
+            promotion->fork; /* What is archived before that is an earlier state than the restored one. */
     }
 }
 
@@ -225,8 +225,9 @@ static void require_time(struct job *job, const struct plan *plan, const struct 
                            .hint = "Name an earlier backup with --backup."));
     }
     for (size_t i = 0; i < survey->catalog.n_forks; i++) {
-        const struct tenure *it = timelines_find(survey, survey->catalog.forks[i].timeline);
-        if (it != NULL && it->kind == TENURE_LOSS && it->from_ms > plan->time_ms && found->next >= it->fork) {
+        const struct promotion *it = timelines_find(survey, survey->catalog.forks[i].timeline);
+        if (it != NULL && it->kind == PROMOTION_LOSS && it->from_ms > plan->time_ms &&
+            found->next >= it->fork) {
             job_refuse(job,
                        PROBLEM(.code = "backup_gap",
                                .message = PHRASE("the failover at %s may have lost commits from before %s",

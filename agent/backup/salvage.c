@@ -9,7 +9,7 @@
 #include "agent/worker/local.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
-#include "cluster/tenure.h"
+#include "cluster/promotion.h"
 
 static uint64_t find_end(struct job *job, const struct wal *wal)
 {
@@ -81,7 +81,7 @@ void salvage_kept(struct job *job)
 {
     struct repository repository;
     struct wal wal;
-    struct tenure tenure;
+    struct promotion promotion;
     const uint64_t identifier = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10);
     json_t *kept = aside_list_kept(job->config);
     store_open_repository(job, &repository);
@@ -91,9 +91,10 @@ void salvage_kept(struct job *job)
             continue;
         }
         JSON_EACH (name, json_object_get(json_object_get(job->arguments, "own"), "timelines")) {
-            if (json_is_string(name) && tenure_parse(json_string_value(name), &tenure) &&
-                tenure.previous == wal_newest_timeline(&wal)) {
-                salvage(job, &repository, &wal, (struct position){tenure.previous, tenure.previous_end});
+            if (json_is_string(name) && promotion_parse(json_string_value(name), &promotion) &&
+                promotion.previous == wal_newest_timeline(&wal)) {
+                salvage(job, &repository, &wal,
+                        (struct position){promotion.previous, promotion.previous_end});
             }
         }
     }

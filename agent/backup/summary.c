@@ -41,14 +41,14 @@ void survey_verify(struct job *job, struct survey *survey, uint64_t from)
     survey_list(job, survey, UINT64_MAX, 0);
     drop_early_arrivals(survey);
     for (const struct position *fork = catalog->forks; fork < catalog->forks + catalog->n_forks; fork++) {
-        const struct tenure *tenure = timelines_find(survey, fork->timeline);
-        if (fork->lsn < from || tenure == NULL || tenure->fingerprint == 0 ||
+        const struct promotion *promotion = timelines_find(survey, fork->timeline);
+        if (fork->lsn < from || promotion == NULL || promotion->fingerprint == 0 ||
             survey_find_time(job, survey, fork->lsn + 1) == 0) {
             continue;
         }
         const unsigned char *segment = seek_fetch(job, survey, fork->lsn);
         if (segment == NULL ||
-            wal_scan_fingerprint(segment, catalog->segment_bytes, fork->lsn) != tenure->fingerprint) {
+            wal_scan_fingerprint(segment, catalog->segment_bytes, fork->lsn) != promotion->fingerprint) {
             job_say(job, "%s in the archive is damaged, or another server has archived it",
                     catalog_name_segment(catalog, fork->lsn, name));
             catalog_shun(catalog, fork->lsn);

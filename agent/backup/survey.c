@@ -63,7 +63,8 @@ void survey_follow(struct job *job, struct survey *survey, uint32_t timeline)
     survey->timeline = timeline;
     survey->final_lsn = 0;
     catalog_read_history(&survey->catalog, timeline, text);
-    for (const struct tenure *it = survey->tenures; it < survey->tenures + survey->n_tenures; it++) {
+    for (const struct promotion *it = survey->promotions; it < survey->promotions + survey->n_promotions;
+         it++) {
         survey->final_lsn = it->previous == timeline ? it->previous_end : survey->final_lsn;
     }
     const uint64_t archived = json_count_at(survey->own, "archived_lsn"),

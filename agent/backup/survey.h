@@ -6,7 +6,7 @@
 
 #include "agent/repository/catalog.h"
 #include "agent/repository/store.h"
-#include "cluster/tenure.h"
+#include "cluster/promotion.h"
 
 struct survey {
     struct repository repository;
@@ -14,12 +14,12 @@ struct survey {
     json_t *top; /* pgBackRest's listing of the archive, without the contents of its directories. */
     /* What the leader knows of it (cluster/repository.h). NULL: the cluster archives elsewhere. */
     const json_t *own;
-    size_t n_tenures;
-    struct tenure *tenures; /* Oldest first. */
-    uint32_t present;       /* The timeline that the cluster has, or had last. */
-    uint32_t timeline;      /* Whose history the catalog follows. */
-    char *history;          /* The text of its history file. */
-    uint64_t final_lsn;     /* Where a restore has ended that timeline; 0: none has, or that is not known. */
+    size_t n_promotions;
+    struct promotion *promotions; /* Oldest first. */
+    uint32_t present;             /* The timeline that the cluster has, or had last. */
+    uint32_t timeline;            /* Whose history the catalog follows. */
+    char *history;                /* The text of its history file. */
+    uint64_t final_lsn; /* Where a restore has ended that timeline; 0: none has, or that is not known. */
     json_t *damaged; /* The leader's damaged segments, except those that survey_verify() has found sound. */
     uint64_t patience_ms; /* How long to wait for a repository that stops answering. */
 };
@@ -55,10 +55,10 @@ json_t *survey_summarize(struct job *job);
 
 #define HISTORY_FILE(timeline) TEXT("%08" PRIX32 ".history", (timeline))
 
-/* Sets the tenures and the present timeline. */
+/* Sets the promotions and the present timeline. */
 void timelines_read(const struct job *job, struct survey *survey);
-/* The last tenure of @timeline, or NULL. */
-const struct tenure *timelines_find(const struct survey *survey, uint32_t timeline);
+/* The last promotion of @timeline, or NULL. */
+const struct promotion *timelines_find(const struct survey *survey, uint32_t timeline);
 /* The text of its history file, which the caller frees. */
 char *timelines_read_history(struct job *job, const struct survey *survey, uint32_t timeline);
 /* The highest up to @limit of which the repository has any trace. */
@@ -66,7 +66,7 @@ uint32_t timelines_find_newest(const struct survey *survey, uint32_t limit);
 /* Likewise, but not one that is recorded as another server's. */
 uint32_t timelines_find_newest_own(const struct survey *survey, uint32_t limit);
 /* The name of the file that records so. */
-const char *timelines_name_foreign(uint32_t timeline, char ret_name[TENURE_NAME_SIZE]);
+const char *timelines_name_foreign(uint32_t timeline, char ret_name[PROMOTION_NAME_SIZE]);
 
 /* --- timeline_choice.c */
 

@@ -5,15 +5,15 @@
 #include "agent/backup/survey.h"
 #include "base/json_stream.h"
 
-static bool has_wal_beyond_fork(struct job *job, struct survey *survey, const struct tenure *tenure)
+static bool has_wal_beyond_fork(struct job *job, struct survey *survey, const struct promotion *promotion)
 {
-    survey_follow(job, survey, tenure->previous);
-    return survey_find_time(job, survey, tenure->fork + 1) != 0;
+    survey_follow(job, survey, promotion->previous);
+    return survey_find_time(job, survey, promotion->fork + 1) != 0;
 }
 
 /* For a timeline from before the record began. A copy of the repository makes the time of its history file later. That
  * leads to the previous timeline, and the restore then fails, because that one has no commit after the target. */
-static struct tenure infer(struct job *job, struct survey *survey, uint32_t timeline)
+static struct promotion infer(struct job *job, struct survey *survey, uint32_t timeline)
 {
     const struct catalog *catalog = &survey->catalog;
     char *text =
@@ -24,25 +24,26 @@ static struct tenure infer(struct job *job, struct survey *survey, uint32_t time
                   &(struct survey){.repository = survey->repository, .catalog = *catalog, .top = survey->top},
                   timeline);
     const struct position parent = history_find_parent(text);
-    struct tenure tenure = {
+    struct promotion promotion = {
         .timeline = timeline,
         .from_ms =
             (int64_t)json_count_at(json_object_get(survey->top, HISTORY_FILE(timeline)), "time") * 1000,
         .previous = timeline > 1 ? timelines_find_newest_own(survey, timeline - 1) : 0,
         .fork = parent.lsn};
-    tenure.from_ms = tenure.from_ms == 0 ? INT64_MAX : tenure.from_ms;
+    promotion.from_ms = promotion.from_ms == 0 ? INT64_MAX : promotion.from_ms;
     for (const struct backup *it = catalog->backups; it < catalog->backups + catalog->n_backups; it++) {
-        tenure.from_ms = it->first.timeline >= timeline && it->started_ms < tenure.from_ms ? it->started_ms
-                                                                                           : tenure.from_ms;
+        promotion.from_ms = it->first.timeline >= timeline && it->started_ms < promotion.from_ms
+                                ? it->started_ms
+                                : promotion.from_ms;
     }
     /* PostgreSQL gives a restore to the end of the archive the same reason as a failover. */
     const bool is_failover =
-        parent.timeline == tenure.previous && strrchr(text, '\t') != NULL &&
+        parent.timeline == promotion.previous && strrchr(text, '\t') != NULL &&
         starts_with(strrchr(text, '\t'), "\tno recovery target") &&
-        (parent.lsn % catalog->segment_bytes != 0 || !has_wal_beyond_fork(job, survey, &tenure));
-    tenure.kind = is_failover ? TENURE_FAILOVER : TENURE_RESTORE;
+        (parent.lsn % catalog->segment_bytes != 0 || !has_wal_beyond_fork(job, survey, &promotion));
+    promotion.kind = is_failover ? PROMOTION_FAILOVER : PROMOTION_RESTORE;
     free(text);
-    return tenure;
+    return promotion;
 }
 
 static _Noreturn void refuse_choice(struct job *job, const char *message, uint32_t one, uint32_t other)
@@ -59,7 +60,7 @@ uint32_t timelines_choose(struct job *job, struct survey *survey, int64_t time_m
 {
     uint32_t chosen = survey->present;
     const uint32_t newest = timelines_find_newest_own(survey, UINT32_MAX);
-    if (survey->own == NULL && survey->n_tenures > 0 && newest > chosen &&
+    if (survey->own == NULL && survey->n_promotions > 0 && newest > chosen &&
         timelines_find(survey, newest) == NULL) {
         refuse_choice(job,
                       PHRASE("the repository has timeline %" PRIu32
@@ -68,24 +69,24 @@ uint32_t timelines_choose(struct job *job, struct survey *survey, int64_t time_m
                       chosen, newest);
     }
     for (uint32_t timeline = chosen; time_ms != 0 && timeline > 1;) {
-        const struct tenure *recorded = timelines_find(survey, timeline);
+        const struct promotion *recorded = timelines_find(survey, timeline);
         if (recorded != NULL && time_ms >= recorded->from_ms) {
             break;
         }
-        const struct tenure tenure =
-            recorded != NULL && recorded->kind != TENURE_FOUND ? *recorded : infer(job, survey, timeline);
-        if (time_ms >= tenure.from_ms || tenure.previous == 0) {
+        const struct promotion promotion =
+            recorded != NULL && recorded->kind != PROMOTION_FOUND ? *recorded : infer(job, survey, timeline);
+        if (time_ms >= promotion.from_ms || promotion.previous == 0) {
             break;
         }
-        if (tenure.previous >= timeline) {
+        if (promotion.previous >= timeline) {
             refuse_choice(job, PHRASE("the cluster has had two timelines with the number %" PRIu32, timeline),
-                          tenure.parent, timeline);
+                          promotion.parent, timeline);
         }
-        if (tenure.kind == TENURE_RESTORE ||
-            (tenure.kind == TENURE_LOSS && has_wal_beyond_fork(job, survey, &tenure))) {
-            chosen = tenure.previous;
+        if (promotion.kind == PROMOTION_RESTORE ||
+            (promotion.kind == PROMOTION_LOSS && has_wal_beyond_fork(job, survey, &promotion))) {
+            chosen = promotion.previous;
         }
-        timeline = tenure.previous;
+        timeline = promotion.previous;
     }
     return chosen;
 }

@@ -1,4 +1,4 @@
-/* Which timeline was the cluster's at which time (cluster/tenure.h). */
+/* Which timeline was the cluster's at which time (cluster/promotion.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,44 +11,45 @@
 
 static int compare(const void *left, const void *right)
 {
-    const struct tenure *a = left, *b = right;
+    const struct promotion *a = left, *b = right;
     return (a->from_ms > b->from_ms) - (a->from_ms < b->from_ms);
 }
 
-/* An agent completes what the leader has noted, so a tenure may have two names. */
+/* An agent completes what the leader has noted, so a promotion may have two names. */
 static void add(struct survey *survey, const char *name)
 {
-    struct tenure new, *it = survey->tenures;
-    if (name == NULL || !tenure_parse(name, &new) || new.kind == TENURE_FOREIGN) {
+    struct promotion new, *it = survey->promotions;
+    if (name == NULL || !promotion_parse(name, &new) || new.kind == PROMOTION_FOREIGN) {
         return;
     }
-    while (it < survey->tenures + survey->n_tenures &&
+    while (it < survey->promotions + survey->n_promotions &&
            (it->timeline != new.timeline || it->from_ms != new.from_ms)) {
         it++;
     }
-    survey->n_tenures += it == survey->tenures + survey->n_tenures;
+    survey->n_promotions += it == survey->promotions + survey->n_promotions;
     if (it->parent <= new.parent && it->fingerprint <= new.fingerprint) {
         *it = new;
     }
 }
 
-const char *timelines_name_foreign(uint32_t timeline, char ret_name[TENURE_NAME_SIZE])
+const char *timelines_name_foreign(uint32_t timeline, char ret_name[PROMOTION_NAME_SIZE])
 {
-    return tenure_format(&(struct tenure){.timeline = timeline, .kind = TENURE_FOREIGN}, ret_name);
+    return promotion_format(&(struct promotion){.timeline = timeline, .kind = PROMOTION_FOREIGN}, ret_name);
 }
 
 static bool is_foreign(const struct survey *survey, uint32_t timeline)
 {
     return timelines_find(survey, timeline) == NULL &&
-           json_object_get(survey->top, timelines_name_foreign(timeline, (char[TENURE_NAME_SIZE]){0})) !=
+           json_object_get(survey->top, timelines_name_foreign(timeline, (char[PROMOTION_NAME_SIZE]){0})) !=
                NULL;
 }
 
-const struct tenure *timelines_find(const struct survey *survey, uint32_t timeline)
+const struct promotion *timelines_find(const struct survey *survey, uint32_t timeline)
 {
-    const struct tenure *found = NULL;
-    for (const struct tenure *it = survey->tenures; it < survey->tenures + survey->n_tenures; it++) {
-        found = it->timeline == timeline && (found == NULL || it->kind != TENURE_FOUND) ? it : found;
+    const struct promotion *found = NULL;
+    for (const struct promotion *it = survey->promotions; it < survey->promotions + survey->n_promotions;
+         it++) {
+        found = it->timeline == timeline && (found == NULL || it->kind != PROMOTION_FOUND) ? it : found;
     }
     return found;
 }
@@ -63,7 +64,8 @@ uint32_t timelines_find_newest(const struct survey *survey, uint32_t limit)
         const uint32_t timeline = (uint32_t)strtoul(TEXT("%.8s", name), NULL, 16);
         found = timeline > found && timeline <= limit ? timeline : found;
     }
-    for (const struct tenure *it = survey->tenures; it < survey->tenures + survey->n_tenures; it++) {
+    for (const struct promotion *it = survey->promotions; it < survey->promotions + survey->n_promotions;
+         it++) {
         found = it->timeline > found && it->timeline <= limit ? it->timeline : found;
     }
     return found;
@@ -87,8 +89,8 @@ void timelines_read(const struct job *job, struct survey *survey)
                                  !json_is_true(json_object_get(job->arguments, "staging"))
                              ? (uint32_t)json_count_at(job->arguments, "cluster_timeline")
                              : 0;
-    survey->tenures =
-        allocate((json_object_size(survey->top) + json_array_size(known) + 1) * sizeof(struct tenure));
+    survey->promotions =
+        allocate((json_object_size(survey->top) + json_array_size(known) + 1) * sizeof(struct promotion));
     json_object_foreach(survey->top, name, file)
     {
         add(survey, name);
@@ -96,19 +98,19 @@ void timelines_read(const struct job *job, struct survey *survey)
     JSON_EACH (item, known) {
         add(survey, json_string_value(item));
     }
-    qsort(survey->tenures, survey->n_tenures, sizeof(struct tenure), compare);
+    qsort(survey->promotions, survey->n_promotions, sizeof(struct promotion), compare);
     survey->present = own != 0 && survey->own != NULL ? own
-                      : own == 0 && survey->n_tenures > 0
-                          ? survey->tenures[survey->n_tenures - 1].timeline
+                      : own == 0 && survey->n_promotions > 0
+                          ? survey->promotions[survey->n_promotions - 1].timeline
                           : timelines_find_newest_own(survey, own != 0 ? own : UINT32_MAX);
 }
 
-/* The file may be lost, be damaged, or be that of another server. So it is only read if there is no tenure. */
+/* The file may be lost, be damaged, or be that of another server. So it is only read if there is no promotion. */
 char *timelines_read_history(struct job *job, const struct survey *survey, uint32_t timeline)
 {
     enum { LINE_SIZE = 80 };
     size_t n = 0;
-    const struct tenure **line = allocate((survey->n_tenures + 1) * sizeof(struct tenure *));
+    const struct promotion **line = allocate((survey->n_promotions + 1) * sizeof(struct promotion *));
     for (; (line[n] = timelines_find(survey, timeline)) != NULL && line[n]->parent != 0; n++) {
         timeline = line[n]->parent;
     }
@@ -123,7 +125,7 @@ char *timelines_read_history(struct job *job, const struct survey *survey, uint3
     while (n-- > 0) {
         text_append(
             text, size, "%" PRIu32 "\t%s\t%s\n", line[n]->parent, lsn_format(line[n]->fork, lsn, sizeof lsn),
-            line[n]->kind == TENURE_RESTORE ? "restored by pgregent" : "no recovery target specified");
+            line[n]->kind == PROMOTION_RESTORE ? "restored by pgregent" : "no recovery target specified");
     }
     free(start);
     free((void *)line);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "agent/pooler/console.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/pool_files.h"
 #include "base/clock.h"
 #include "base/memory.h"
@@ -93,7 +93,7 @@ static bool owe_resumes(const json_t *names, uint64_t due_in_ms)
             commands, json_sprintf("RESUME \"%s\"", json_string_value(json_array_get(names, i - 1))));
     }
     (void)json_array_append_new(commands, json_string(RETRY_SOON));
-    return debt_note(DEBT_PAUSE, commands, due_in_ms);
+    return undo_write(UNDO_PAUSE, commands, due_in_ms);
 }
 
 static json_t *list_names(json_t *writers, const json_t *busy)

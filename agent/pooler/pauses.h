@@ -1,5 +1,5 @@
 /* Holds PgBouncer's clients. PAUSE blocks its session until the transactions have ended, so several sessions share the
- * databases. Every pause is a debt (debts.h), and the keeper resumes the clients unless the agent has. */
+ * databases. Every pause has an undo record (undo.h), and the keeper resumes the clients unless the agent has. */
 #ifndef AGENT_PAUSES_H
 #define AGENT_PAUSES_H
 
@@ -34,7 +34,7 @@ enum pause_state pauses_state(void);
 void pauses_tick(void);
 
 /* Sends no further PAUSE, and has the keeper resume @writers (NULL: those of the pause) after @grace_ms, in which the
- * caller may do so and cancel the debt. Returns a new array of them, with the busy ones last. */
+ * caller may do so and cancel the record. Returns a new array of them, with the busy ones last. */
 json_t *pauses_end(json_t *writers, uint64_t grace_ms);
 
 /* Logs in as pg_isready would. False: @cb never runs. */

@@ -20,7 +20,7 @@
 
 #include "agent/files.h"
 #include "agent/local_pooler.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_rules.h"
 #include "base/memory.h"
@@ -44,7 +44,7 @@ struct file {
 static bool has_lease(const struct agent_config *config)
 {
     struct stat status;
-    return debt_exists(config, DEBT_PAUSE) || (stat(HOOK_STATE_PATH(config, "lease"), &status) == 0 &&
+    return undo_exists(config, UNDO_PAUSE) || (stat(HOOK_STATE_PATH(config, "lease"), &status) == 0 &&
                                                llabs(time(NULL) - status.st_mtime) < LEASE_S);
 }
 

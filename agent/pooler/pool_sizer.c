@@ -6,7 +6,7 @@
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
 #include "agent/pooler/console.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizes.h"
 #include "base/clock.h"
@@ -24,7 +24,7 @@ enum {
     NEWS_MIN = 3,    /* A change of so many connections is told at once. */
     USES_MAX = 4000, /* Within a report's size. Further pools count as other sessions. */
     COMMANDS_MAX = 8,
-    OWED_MS = 10000, /* A lowered setting is restored this long after the agent has last wanted it. */
+    UNDO_AFTER_MS = 10000, /* A lowered setting is restored this long after the agent has last wanted it. */
 };
 
 #define OVERFULL_IDLE_S 0.05
@@ -46,7 +46,7 @@ static struct {
     json_t *hosts; /* By node: {"heard": MS, "pools": [[clients, waiting, held, is_on_primary]]} */
     long told, n_files;
     double size, idle_s, minimum;
-    uint64_t pause_ms, drained_ms, owed_ms[DEBTS_NR];
+    uint64_t pause_ms, drained_ms, undo_ms[UNDO_NR];
     char commands[COMMANDS_MAX][96];
     unsigned n_commands, n_sent;
 } sizer;
@@ -217,24 +217,24 @@ static void drain(const PGresult *pools, long share)
     }
 }
 
-/* Before set(). A value below the file's is a debt until a later look finds it restored. */
-static void owe(enum debt debt, const char *name, double last, double value, double in_file)
+/* Before set(). A value below the file's has an undo record until a later look finds it restored. */
+static void note_undo(enum undo_kind kind, const char *name, double last, double value, double in_file)
 {
     const uint64_t now = clock_now_ms();
-    uint64_t *owed_ms = &sizer.owed_ms[debt];
-    if (value < in_file && (*owed_ms == 0 || now - *owed_ms >= OWED_MS / 2)) {
-        (void)debt_note(debt, json_pack("[s]", PHRASE("SET %s = '%.9g'", name, in_file)), OWED_MS);
-        *owed_ms = now;
-    } else if (value >= in_file && last >= in_file && *owed_ms != 0) {
-        debt_cancel(debt);
-        *owed_ms = 0;
+    uint64_t *undo_ms = &sizer.undo_ms[kind];
+    if (value < in_file && (*undo_ms == 0 || now - *undo_ms >= UNDO_AFTER_MS / 2)) {
+        (void)undo_write(kind, json_pack("[s]", PHRASE("SET %s = '%.9g'", name, in_file)), UNDO_AFTER_MS);
+        *undo_ms = now;
+    } else if (value >= in_file && last >= in_file && *undo_ms != 0) {
+        undo_cancel(kind);
+        *undo_ms = 0;
     }
 }
 
 /* The setting is the operator's now. */
-static void forgive(enum debt debt)
+static void cancel_undo(enum undo_kind kind)
 {
-    owe(debt, "", 0, 0, 0);
+    note_undo(kind, "", 0, 0, 0);
 }
 
 /* A pool that a CONNECTION LIMIT has stopped remembers its failed login, and disconnects its clients once it has no
@@ -248,7 +248,7 @@ static void set_idle_limits(const struct pool_plan *plan)
         set("min_pool_size", &sizer.minimum, 1, 0);
     }
     const double idle_s = plan->is_overfull ? OVERFULL_IDLE_S : is_wanted ? CROWDED_IDLE_S : POOL_IDLE_S;
-    owe(DEBT_IDLE_TIMEOUT, "server_idle_timeout", sizer.idle_s, idle_s, POOL_IDLE_S);
+    note_undo(UNDO_IDLE_TIMEOUT, "server_idle_timeout", sizer.idle_s, idle_s, POOL_IDLE_S);
     set("server_idle_timeout", &sizer.idle_s, idle_s, POOL_IDLE_S);
     if (sizer.sets_minimum && !keeps_one) {
         set("min_pool_size", &sizer.minimum, 0, 0);
@@ -278,10 +278,10 @@ static void on_pools(const PGresult *pools, const struct error *err)
         /* The hook needs a moment without a login, and has no time to wait for a large pool to fill. */
         const long first = pool_first_size(&sizer.settings);
         const long size = plan.size > first && pool_files_are_hooks(&sizer.agent->config) ? first : plan.size;
-        owe(DEBT_POOL_SIZE, "default_pool_size", sizer.size, (double)size, (double)first);
+        note_undo(UNDO_POOL_SIZE, "default_pool_size", sizer.size, (double)size, (double)first);
         set("default_pool_size", &sizer.size, (double)size, (double)first);
     } else {
-        forgive(DEBT_POOL_SIZE);
+        cancel_undo(UNDO_POOL_SIZE);
     }
     if (plan.drains_above != 0 && clock_now_ms() - sizer.drained_ms >= DRAIN_EVERY_MS) {
         drain(pools, plan.drains_above);
@@ -289,7 +289,7 @@ static void on_pools(const PGresult *pools, const struct error *err)
     if (sizer.sets_idle_timeout) {
         set_idle_limits(&plan);
     } else {
-        forgive(DEBT_IDLE_TIMEOUT);
+        cancel_undo(UNDO_IDLE_TIMEOUT);
     }
     send_next(NULL, err);
 }

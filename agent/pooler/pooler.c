@@ -17,7 +17,7 @@
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
 #include "agent/pooler/console.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/gate.h"
 #include "agent/pooler/lost_hosts.h"
 #include "agent/pooler/pooler_sockets.h"
@@ -237,7 +237,7 @@ static void on_tick(uv_timer_t *timer)
     const struct routing *routing = health_routing();
     uint64_t now = clock_now_ms();
     (void)timer;
-    debts_tick(pooler.agent);
+    undo_tick(pooler.agent);
     steering_tick(pooler.agent);
     read_file_route();
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;

@@ -20,7 +20,7 @@
 #include "agent/pooler/pool_files.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizer.h"
-#include "agent/pooler/stranded.h"
+#include "agent/pooler/stale_keys.h"
 #include "base/clock.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"
@@ -296,7 +296,7 @@ static void on_updated(uv_work_t *work, int status)
     pool_sizer_follow(pools.agent, &pools.update);
     json_decref(pools.findings);
     pools.findings = list_findings(&pools.update);
-    stranded_note_roles(pools.update.roles);
+    stale_keys_note_roles(pools.update.roles);
     pools.is_reload_due |= pools.update.is_reload_due;
     if (pools.err.code != ERR_OK) {
         complain(pools.err.message);
@@ -457,7 +457,7 @@ void pools_tick(const struct agent *agent)
         return;
     }
     if (!pools.is_reload_due) {
-        stranded_tick(agent);
+        stale_keys_tick(agent);
     }
     hear_worker();
     pools.is_busy = true;

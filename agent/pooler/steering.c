@@ -10,7 +10,7 @@
 
 #include "agent/files.h"
 #include "agent/pooler/console.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/pauses.h"
 #include "agent/pooler/pool_files.h"
 #include "agent/pooler/routes.h"
@@ -210,7 +210,7 @@ static void on_servers(const PGresult *servers, const struct error *err)
                             PHRASE("%s %s", pg_cell(servers, row, "addr"), pg_cell(servers, row, "port")));
     }
     if (steering.names != NULL) {
-        debt_cancel(DEBT_PAUSE);
+        undo_cancel(UNDO_PAUSE);
         json_decref(steering.names);
         steering.names = NULL;
     }
@@ -286,7 +286,7 @@ static void reload_now(const PGresult *result, const struct error *err)
         return;
     }
     const bool uses_copy =
-        steering.update.needs_copy && debt_note(DEBT_SETTINGS_FILE, json_pack("[s]", restore), COPY_MS);
+        steering.update.needs_copy && undo_write(UNDO_SETTINGS_FILE, json_pack("[s]", restore), COPY_MS);
     if (uses_copy) {
         console_ask(TEXT("SET conffile = '%s'", SOUND_SETTINGS_PATH(config)), ignore);
     }

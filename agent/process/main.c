@@ -12,7 +12,7 @@
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
 #include "agent/lock.h"
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 #include "agent/pooler/gate.h"
 #include "agent/pooler/pooler.h"
 #include "agent/process/direct.h"
@@ -257,7 +257,7 @@ int main(int argc, char **argv)
         case 'v': verb = optarg; break;
         case 'j': copy = optarg; break;
         case 'w': worker_main();
-        case 'K': return debts_keep(optarg);
+        case 'K': return undo_run_keeper(optarg);
         case 'h': return fputs(usage, stdout) < 0;
         case 'V': return puts("pgregent-agent " PGREGENT_VERSION) < 0;
         default: return EXIT_BAD_CONFIGURATION;

@@ -64,7 +64,7 @@ struct reconciler_host {
     bool (*is_other_recovering)(void *data, const struct core *core);
     /* For how long the cluster has been at rest, and how to end that (health/health.h). */
     uint64_t (*quiet_ms)(void *data, const char *cluster);
-    void (*stir)(void *data, const char *cluster);
+    void (*end_rest)(void *data, const char *cluster);
     /* The members of the group, this one included. Fills at most @max. */
     unsigned (*list_controllers)(void *data, struct raftlog_member *ret_members, unsigned max);
     /* The site of one of them, and whether it is a witness (diagnosis/quorum.h). */

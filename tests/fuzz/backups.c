@@ -8,7 +8,7 @@
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"
-#include "cluster/tenure.h"
+#include "cluster/promotion.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Ends *@rest at @separator, and returns what was before it. */
@@ -94,12 +94,13 @@ void fuzz_catalog(const uint8_t *bytes, size_t length)
     json_t *top = json_object(), *files = json_object();
     const uint32_t timeline = (uint32_t)strtoul(take(&history, "|"), NULL, 10);
     struct catalog catalog;
-    struct tenure tenure;
+    struct promotion promotion;
     (void)history_find_parent(history);
     while (*paths != '\0') {
-        char *file = take(&paths, "\n"), name[TENURE_NAME_SIZE];
+        char *file = take(&paths, "\n"), name[PROMOTION_NAME_SIZE];
         const char *directory = take(&file, "/");
-        assert(!tenure_parse(directory, &tenure) || strcmp(tenure_format(&tenure, name), directory) == 0);
+        assert(!promotion_parse(directory, &promotion) ||
+               strcmp(promotion_format(&promotion, name), directory) == 0);
         (void)json_object_set_new_nocheck(top, directory, json_object());
         (void)json_object_set_new_nocheck(files, file, json_object());
     }

@@ -58,7 +58,7 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     news_read(contact, result, now);
     if (contact->news.full_since_ms != 0 ||
         contact->news.server == SERVER_STOPPING) { /* Ticks are rare at rest. */
-        contact->watch->host->stir(contact->watch->host->data, contact->watch->cluster);
+        contact->watch->host->end_rest(contact->watch->host->data, contact->watch->cluster);
     }
     if (contact->news.full_since_ms != 0 && contact->news.full_ms < FULL_DISK_WAIT_MS) {
         contact->due_ms = now + FULL_DISK_LOOK_MS;

@@ -16,7 +16,7 @@
  *     proven       {time_ms, target_ms, backup, node, restored, is_withdrawn}: the last success, which may have ended
  *     damaged      {backups, segments} that are known to be unreadable; damage_serial: when the last was added
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
- *     timelines    names of tenures (cluster/tenure.h); timelines_of: their system identifier; timeline_epoch: of the last
+ *     timelines    names of promotions (cluster/promotion.h); timelines_of: their system identifier; timeline_epoch: of the last
  *     damage_of    the id of the last restore whose damage it has noted
  *
  * RESTORE_MEMO:

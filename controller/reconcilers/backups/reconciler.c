@@ -65,7 +65,7 @@ void backups_take_order(void *self, const struct core *core, json_t *order, reco
     struct backups *backups = self;
     if (runner_take(&backups->order, core, "another request about backups is being checked", done, ctx)) {
         backups->words = json_incref(order);
-        backups->host->stir(backups->host->data, core->cluster);
+        backups->host->end_rest(backups->host->data, core->cluster);
     }
 }
 

@@ -1,69 +1,71 @@
-/* Notes each timeline of the cluster (cluster/tenure.h), and has an agent put that into the repository. */
+/* Notes each timeline of the cluster (cluster/promotion.h), and has an agent put that into the repository. */
 #include <inttypes.h>
 #include <string.h>
 
-#include "cluster/tenure.h"
+#include "cluster/promotion.h"
 #include "controller/reconcilers/backups/internal.h"
 
-enum { TENURES_KEPT = 64, ANNOUNCE_EVERY_MS = MINUTE_MS, RETRY_MS = 10000, IDLE_MS = 100 };
+enum { PROMOTIONS_KEPT = 64, ANNOUNCE_EVERY_MS = MINUTE_MS, RETRY_MS = 10000, IDLE_MS = 100 };
 
 /* Usually one recovery has led to it. After several, the gravest counts, from the time of the first. */
-static void find_cause(const struct record *record, uint32_t since_epoch, struct tenure *tenure)
+static void find_cause(const struct record *record, uint32_t since_epoch, struct promotion *promotion)
 {
     for (unsigned i = 0; i <= record->n_history; i++) {
         const struct recovery *it = i < record->n_history ? &record->history[i] : &record->recovery;
         if (it->epoch <= since_epoch || it->timeline == 0 || it->rolled_back) {
             continue;
         }
-        const enum tenure_kind kind = it->restores                             ? TENURE_RESTORE
-                                      : it->accept_loss || it->is_asynchronous ? TENURE_LOSS
-                                                                               : TENURE_FAILOVER;
-        if (kind > tenure->kind) {
-            tenure->kind = kind;
+        const enum promotion_kind kind = it->restores                             ? PROMOTION_RESTORE
+                                         : it->accept_loss || it->is_asynchronous ? PROMOTION_LOSS
+                                                                                  : PROMOTION_FAILOVER;
+        if (kind > promotion->kind) {
+            promotion->kind = kind;
             /* A restore may take the place of a failover that was blocked. */
-            tenure->from_ms = it->restores && it->step_time_ms[STEP_BEGUN] != 0 ? it->step_time_ms[STEP_BEGUN]
-                                                                                : it->began_ms;
+            promotion->from_ms = it->restores && it->step_time_ms[STEP_BEGUN] != 0
+                                     ? it->step_time_ms[STEP_BEGUN]
+                                     : it->began_ms;
         }
     }
 }
 
 static json_t *note(const struct backups *backups, const struct core *core, const json_t *memo,
-                    const struct tenure *last)
+                    const struct promotion *last)
 {
     const struct record *record = &core->record;
     const struct timeline *timeline = record_timeline(record, record->timeline);
     const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
     const bool is_restored = json_count_at(memo, "restored") == json_count_at(restore, "id") &&
                              json_count_at(json_object_get(restore, "copy"), "timeline") == record->timeline;
-    struct tenure tenure = {.timeline = record->timeline,
-                            .kind = TENURE_FOUND,
-                            .from_ms = core->wall_ms,
-                            .previous = last->timeline,
-                            .parent = timeline != NULL ? timeline->parent : 0,
-                            .fork = timeline != NULL ? timeline->switch_lsn : 0};
-    char name[TENURE_NAME_SIZE];
+    struct promotion promotion = {.timeline = record->timeline,
+                                  .kind = PROMOTION_FOUND,
+                                  .from_ms = core->wall_ms,
+                                  .previous = last->timeline,
+                                  .parent = timeline != NULL ? timeline->parent : 0,
+                                  .fork = timeline != NULL ? timeline->switch_lsn : 0};
+    char name[PROMOTION_NAME_SIZE];
     json_t *next = backups_revise(memo, core);
     if (last->timeline != 0 || is_restored) {
         find_cause(
             record,
             (uint32_t)(is_restored ? json_count_at(restore, "epoch") : json_count_at(memo, "timeline_epoch")),
-            &tenure);
+            &promotion);
     }
     if (is_restored) {
-        tenure.previous = (uint32_t)json_count_at(restore, "former_timeline");
-        tenure.previous_end = json_count_at(restore, "former_end");
+        promotion.previous = (uint32_t)json_count_at(restore, "former_timeline");
+        promotion.previous_end = json_count_at(restore, "former_end");
     }
-    if (is_restored && tenure.previous == 0) { /* These hosts have taken the place of others. */
-        tenure.previous = (uint32_t)json_count_at(json_object_get(restore, "plan"), "present");
+    if (is_restored && promotion.previous == 0) { /* These hosts have taken the place of others. */
+        promotion.previous = (uint32_t)json_count_at(json_object_get(restore, "plan"), "present");
     }
     if (last->timeline == 0) {
         (void)json_object_set_new(next, "timelines", json_array());
     }
     json_t *names = json_object_get(next, "timelines");
-    tenure.from_ms =
-        tenure.from_ms > last->from_ms ? tenure.from_ms : last->from_ms + 1; /* By another leader's clock. */
-    (void)json_array_append_new(names, json_string(tenure_format(&tenure, name)));
-    if (json_array_size(names) > TENURES_KEPT) {
+    promotion.from_ms = promotion.from_ms > last->from_ms
+                            ? promotion.from_ms
+                            : last->from_ms + 1; /* By another leader's clock. */
+    (void)json_array_append_new(names, json_string(promotion_format(&promotion, name)));
+    if (json_array_size(names) > PROMOTIONS_KEPT) {
         (void)json_array_remove(names, 0);
     }
     (void)json_object_set_new(next, "timelines_of", json_sprintf("%" PRIu64, record->system_identifier));
@@ -72,15 +74,15 @@ static json_t *note(const struct backups *backups, const struct core *core, cons
 }
 
 /* All zeroes: there is none. */
-static struct tenure find_last(const struct core *core, const json_t *memo)
+static struct promotion find_last(const struct core *core, const json_t *memo)
 {
-    struct tenure last;
+    struct promotion last;
     const json_t *names = json_object_get(memo, "timelines"),
                  *name = json_array_get(names, json_array_size(names) - 1);
     return json_text_is(memo, "timelines_of", PHRASE("%" PRIu64, core->record.system_identifier)) &&
-                   json_is_string(name) && tenure_parse(json_string_value(name), &last)
+                   json_is_string(name) && promotion_parse(json_string_value(name), &last)
                ? last
-               : (struct tenure){0};
+               : (struct promotion){0};
 }
 
 bool timelines_are_noted(const struct core *core, const json_t *memo)
@@ -103,15 +105,15 @@ static void announce(struct backups *backups, const struct core *core, const jso
 }
 
 static void take_answer(struct backups *backups, const struct core *core, const json_t *memo,
-                        const struct tenure *last)
+                        const struct promotion *last)
 {
     struct job *job = &backups->timelines.job;
-    struct tenure completed;
+    struct promotion completed;
     if (job->code != ERR_OK &&
         strcmp(job->problem.code, "request_invalid") != 0) { /* That is an older agent. */
         backups->announced.due_ms = core->now_ms + RETRY_MS;
     }
-    if (tenure_parse(json_text_at(job->result, "completed"), &completed) &&
+    if (promotion_parse(json_text_at(job->result, "completed"), &completed) &&
         completed.timeline == last->timeline && completed.from_ms == last->from_ms) {
         json_t *next = backups_revise(memo, core), *names = json_object_get(next, "timelines");
         (void)json_array_set_new(names, json_array_size(names) - 1,
@@ -126,9 +128,9 @@ static void step(void *self, const struct core *core)
     struct runner *runner = &backups->timelines;
     const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
                  *restore = backups_memo(backups, core, RESTORE_MEMO);
-    const struct tenure last = find_last(core, memo);
+    const struct promotion last = find_last(core, memo);
     const uint64_t hash = text_hash(text_hash(0, json_text_at(memo, "repository")),
-                                    tenure_format(&last, (char[TENURE_NAME_SIZE]){0}));
+                                    promotion_format(&last, (char[PROMOTION_NAME_SIZE]){0}));
     if (runner->has_result) {
         take_answer(backups, core, memo, &last);
     } else if (backups->has_met_gap) {

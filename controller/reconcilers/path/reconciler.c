@@ -34,7 +34,7 @@ enum {
     RECHECK_MAX_MS = 10000,
 };
 
-struct door {
+struct route {
     struct watch *watch;
     bool is_direct; /* The primary's own port, which has no @spec. */
     struct frontend_spec spec;
@@ -52,7 +52,7 @@ struct door {
 struct waiter {
     struct waiter *next;
     uint64_t since_ms;
-    uint32_t excused; /* A bit for each door that is closed because its host is off. */
+    uint32_t excused; /* A bit for each route that is closed because its host is off. */
     void (*done)(void *ctx);
     void *ctx;
 };
@@ -73,8 +73,8 @@ struct watch {
     uint64_t since_ms; /* Of that epoch's primary. */
     bool leads, is_recovering, is_at_rest;
     uint64_t patience_ms;
-    unsigned n_frontends, n_doors; /* The direct route comes after the frontends. */
-    struct door doors[FRONTENDS_MAX + 1];
+    unsigned n_frontends, n_routes; /* The direct route comes after the frontends. */
+    struct route routes[FRONTENDS_MAX + 1];
     struct path_verdict verdicts[FRONTENDS_MAX + 1];
     struct waiter *waiters;
 };
@@ -83,17 +83,17 @@ struct watch {
 
 static void on_direct_outcome(void *data, const struct path_outcome *outcome)
 {
-    struct door *door = data;
-    const struct watch *watch = door->watch;
-    enum path_state before = door->verdict->outcome.state;
-    door->attempt = NULL;
-    door->taken_ms = door->began_ms;
+    struct route *route = data;
+    const struct watch *watch = route->watch;
+    enum path_state before = route->verdict->outcome.state;
+    route->attempt = NULL;
+    route->taken_ms = route->began_ms;
     if (outcome->state == PATH_UNTESTABLE) { /* It raises no alarm, so it needs no confirmation. */
-        *door->verdict = (struct path_verdict){.outcome = *outcome, .last = outcome->state};
+        *route->verdict = (struct path_verdict){.outcome = *outcome, .last = outcome->state};
         return;
     }
-    verdict_take(door->verdict, outcome, door->began_ms, uv_now(watch->loop), watch->patience_ms);
-    enum path_state state = door->verdict->outcome.state;
+    verdict_take(route->verdict, outcome, route->began_ms, uv_now(watch->loop), watch->patience_ms);
+    enum path_state state = route->verdict->outcome.state;
     if (!watch->leads || state == before) {
         return;
     }
@@ -107,10 +107,10 @@ static void on_direct_outcome(void *data, const struct path_outcome *outcome)
 }
 
 /* The hook on the pooler's host may have to correct its route. */
-static void stir_controllers(const struct watch *watch)
+static void end_rest_everywhere(const struct watch *watch)
 {
     const struct reconciler_host *host = watch->host;
-    host->stir(host->data, watch->cluster);
+    host->end_rest(host->data, watch->cluster);
     host->tell_controllers(host->data, watch->cluster, json_pack("{s:s}", "path", "failing"));
 }
 
@@ -119,66 +119,66 @@ static void hear(void *self, const struct core *core, const char *controller, co
     const struct reconciler_host *host = ((const struct watch *)self)->host;
     (void)controller;
     if (json_object_get(message, "path") != NULL) {
-        host->stir(host->data, core->cluster);
+        host->end_rest(host->data, core->cluster);
     }
 }
 
 static void on_repeated(void *data, const struct path_outcome *outcome)
 {
-    struct door *door = data;
-    door->attempt = NULL;
-    door->began_ms = outcome == NULL ? 0 : door->began_ms;
+    struct route *route = data;
+    route->attempt = NULL;
+    route->began_ms = outcome == NULL ? 0 : route->began_ms;
 }
 
 static void on_outcome(void *data, const struct path_outcome *outcome)
 {
-    struct door *door = data;
-    const struct watch *watch = door->watch;
+    struct route *route = data;
+    const struct watch *watch = route->watch;
     uint64_t now = uv_now(watch->loop);
-    door->attempt = NULL;
+    route->attempt = NULL;
     if (outcome == NULL) {
-        door->is_role_refused = true;
-        door->role_due_ms = now + ROLE_RETRY_MS;
-        door->began_ms = 0;
+        route->is_role_refused = true;
+        route->role_due_ms = now + ROLE_RETRY_MS;
+        route->began_ms = 0;
         return;
     }
     if (outcome->state != PATH_WORKING) {
-        stir_controllers(watch);
+        end_rest_everywhere(watch);
     }
-    door->is_role_refused &= !door->tries_role;
-    door->taken_ms = door->began_ms;
-    enum path_state before = door->verdict->outcome.state;
-    verdict_take(door->verdict, outcome, door->began_ms, now, watch->patience_ms);
-    enum path_state state = door->verdict->outcome.state;
+    route->is_role_refused &= !route->tries_role;
+    route->taken_ms = route->began_ms;
+    enum path_state before = route->verdict->outcome.state;
+    verdict_take(route->verdict, outcome, route->began_ms, now, watch->patience_ms);
+    enum path_state state = route->verdict->outcome.state;
     if (!watch->leads || state == before) {
         return;
     }
     if (state != PATH_WORKING) {
         log_warning("path.failed", "cluster=%s frontend=%s state=%s reason_code=%s msg=\"pooler %s %s: %s\"",
-                    watch->cluster, door->spec.name, path_state_names[state], path_reason_code(state),
-                    door->spec.name, path_describe(state), outcome->detail);
+                    watch->cluster, route->spec.name, path_state_names[state], path_reason_code(state),
+                    route->spec.name, path_describe(state), outcome->detail);
     } else if (before != PATH_PENDING) {
         log_info("path.restored", "cluster=%s frontend=%s msg=\"pooler %s leads to the primary again\"",
-                 watch->cluster, door->spec.name, door->spec.name);
+                 watch->cluster, route->spec.name, route->spec.name);
     }
 }
 
-static void close_standing(struct door *door)
+static void close_standing(struct route *route)
 {
-    if (door->standing != NULL) {
-        pg_session_close(door->standing);
-        door->standing = NULL;
+    if (route->standing != NULL) {
+        pg_session_close(route->standing);
+        route->standing = NULL;
     }
 }
 
-static void hang_up(struct door *door)
+static void hang_up(struct route *route)
 {
-    close_standing(door);
-    if (door->attempt != NULL) {
-        attempt_cancel(door->attempt);
+    close_standing(route);
+    if (route->attempt != NULL) {
+        attempt_cancel(route->attempt);
     }
-    door->attempt = NULL;
-    door->began_ms = 0;
+    route->attempt = NULL;
+    route->began_ms = 0;
 }
 
 static bool is_pooled_route_failing(const struct watch *watch)
@@ -190,35 +190,35 @@ static bool is_pooled_route_failing(const struct watch *watch)
     return is;
 }
 
-static bool is_due(const struct paths *paths, const struct door *door, uint64_t now)
+static bool is_due(const struct paths *paths, const struct route *route, uint64_t now)
 {
     uint64_t every_ms = (uint64_t)paths->n_frontends * PER_FRONTEND_MS;
     every_ms = every_ms < EVERY_MS ? EVERY_MS : every_ms;
-    if (!verdict_is_settled(door->verdict)) {
+    if (!verdict_is_settled(route->verdict)) {
         every_ms = CONFIRM_EVERY_MS;
-    } else if (door->is_direct && door->verdict->outcome.state == PATH_UNTESTABLE) {
+    } else if (route->is_direct && route->verdict->outcome.state == PATH_UNTESTABLE) {
         every_ms = ROLE_RETRY_MS;
-    } else if (door->verdict->outcome.state != PATH_WORKING) {
+    } else if (route->verdict->outcome.state != PATH_WORKING) {
         every_ms /= 2; /* So that a fix is noticed soon. */
-    } else if (door->standing != NULL || (door->is_direct && door->watch->is_at_rest)) {
+    } else if (route->standing != NULL || (route->is_direct && route->watch->is_at_rest)) {
         every_ms = every_ms < REST_MS ? REST_MS : every_ms;
-    } else if (door->is_direct && !is_pooled_route_failing(door->watch)) {
+    } else if (route->is_direct && !is_pooled_route_failing(route->watch)) {
         every_ms *= DIRECT_FACTOR;
     }
-    return door->attempt == NULL && (door->began_ms == 0 || now - door->began_ms >= every_ms);
+    return route->attempt == NULL && (route->began_ms == 0 || now - route->began_ms >= every_ms);
 }
 
-static void attend_standing(struct door *door, const struct record *record)
+static void attend_standing(struct route *route, const struct record *record)
 {
-    const struct watch *watch = door->watch;
+    const struct watch *watch = route->watch;
     const uint64_t now = uv_now(watch->loop);
-    if (!watch->is_at_rest || is_due(watch->paths, door, now)) {
-        close_standing(door);
-    } else if (door->standing != NULL && now - door->repeated_ms >= EVERY_MS) {
-        door->repeated_ms = now;
-        door->attempt =
-            attempt_repeat(&watch->host->executor->options, record, &door->standing, on_repeated, door);
-        door->began_ms = door->attempt == NULL ? 0 : door->began_ms;
+    if (!watch->is_at_rest || is_due(watch->paths, route, now)) {
+        close_standing(route);
+    } else if (route->standing != NULL && now - route->repeated_ms >= EVERY_MS) {
+        route->repeated_ms = now;
+        route->attempt =
+            attempt_repeat(&watch->host->executor->options, record, &route->standing, on_repeated, route);
+        route->began_ms = route->attempt == NULL ? 0 : route->began_ms;
     }
 }
 
@@ -231,23 +231,23 @@ static void start_attempts(struct watch *watch, const struct record *record)
     if (paths->started_ms == now) {
         return;
     }
-    for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+    for (struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
         struct path_outcome failure;
-        if (!is_due(paths, door, now) || ++n_started > PER_TICK_MAX) {
+        if (!is_due(paths, route, now) || ++n_started > PER_TICK_MAX) {
             continue;
         }
-        door->began_ms = door->repeated_ms = paths->started_ms = now;
-        door->tries_role = now >= door->role_due_ms;
+        route->began_ms = route->repeated_ms = paths->started_ms = now;
+        route->tries_role = now >= route->role_due_ms;
         const struct executor_options *options = &watch->host->executor->options;
-        attempt_cb cb = door->is_direct ? on_direct_outcome : on_outcome;
-        door->attempt = door->is_direct ? attempt_start_direct(options, record, cb, door, &failure)
-                                        : attempt_start(options, record, &door->spec, door->tries_role, cb,
-                                                        door, &failure);
-        if (door->attempt == NULL) {
-            cb(door, &failure);
-        } else if (watch->is_at_rest && !door->is_direct &&
-                   strcmp(door->verdict->outcome.user, PROBE_ROLE) == 0) {
-            attempt_keep_session(door->attempt, &door->standing);
+        attempt_cb cb = route->is_direct ? on_direct_outcome : on_outcome;
+        route->attempt = route->is_direct ? attempt_start_direct(options, record, cb, route, &failure)
+                                          : attempt_start(options, record, &route->spec, route->tries_role,
+                                                          cb, route, &failure);
+        if (route->attempt == NULL) {
+            cb(route, &failure);
+        } else if (watch->is_at_rest && !route->is_direct &&
+                   strcmp(route->verdict->outcome.user, PROBE_ROLE) == 0) {
+            attempt_keep_session(route->attempt, &route->standing);
         }
     }
 }
@@ -257,9 +257,9 @@ static void start_attempts(struct watch *watch, const struct record *record)
 static bool is_fresh(const struct watch *watch, const struct waiter *waiter)
 {
     bool is = true;
-    for (const struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
-        is &= (waiter->excused >> (door - watch->doors) & 1) != 0 ||
-              (door->taken_ms >= waiter->since_ms && verdict_is_settled(door->verdict));
+    for (const struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
+        is &= (waiter->excused >> (route - watch->routes) & 1) != 0 ||
+              (route->taken_ms >= waiter->since_ms && verdict_is_settled(route->verdict));
     }
     return is;
 }
@@ -290,16 +290,16 @@ static void recheck(void *self, const struct core *core, void (*done)(void *ctx)
     *waiter =
         (struct waiter){.next = watch->waiters, .since_ms = uv_now(watch->loop), .done = done, .ctx = ctx};
     watch->waiters = waiter;
-    for (struct door *door = watch->doors; door < watch->doors + watch->n_doors; door++) {
+    for (struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
         /* `init` and `join` name a pooler after its host's node. */
-        const uint32_t node = door->is_direct ? NO_NODE : record_find(&core->record, door->spec.name);
+        const uint32_t node = route->is_direct ? NO_NODE : record_find(&core->record, route->spec.name);
         if (node != NO_NODE && core_host_is_silent(core, node) &&
-            door->verdict->outcome.state == PATH_CLOSED) {
-            waiter->excused |= 1U << (door - watch->doors);
+            route->verdict->outcome.state == PATH_CLOSED) {
+            waiter->excused |= 1U << (route - watch->routes);
             continue;
         }
-        hang_up(door);
-        door->role_due_ms = 0;
+        hang_up(route);
+        route->role_due_ms = 0;
     }
 }
 
@@ -313,8 +313,8 @@ static void forget(void *self)
     }
     watch->is_active = false;
     watch->paths->n_frontends -= watch->n_frontends;
-    for (unsigned i = 0; i < watch->n_doors; i++) {
-        hang_up(&watch->doors[i]);
+    for (unsigned i = 0; i < watch->n_routes; i++) {
+        hang_up(&watch->routes[i]);
     }
     release_waiters(watch, true);
 }
@@ -325,14 +325,14 @@ static bool tests_direct_route(const struct settings *settings)
     return strcmp(settings->replication_user, INIT_REPLICATION_ROLE) == 0;
 }
 
-static unsigned count_doors(const struct settings *settings)
+static unsigned count_routes(const struct settings *settings)
 {
     return settings->n_frontends + tests_direct_route(settings);
 }
 
 static bool is_in_charge(const struct watch *watch, const struct core *core)
 {
-    return core->record.adopted && count_doors(&core->record.settings) > 0 &&
+    return core->record.adopted && count_routes(&core->record.settings) > 0 &&
            (core->leads || !watch->host->has_leader(watch->host->data));
 }
 
@@ -354,9 +354,9 @@ static bool is_current(const struct watch *watch, const struct record *record)
 {
     bool is = watch->is_active && watch->epoch == record->epoch &&
               watch->n_frontends == record->settings.n_frontends &&
-              watch->n_doors == count_doors(&record->settings) && !record_is_unsettled(record);
+              watch->n_routes == count_routes(&record->settings) && !record_is_unsettled(record);
     for (unsigned i = 0; is && i < watch->n_frontends; i++) {
-        const struct frontend_spec *known = &watch->doors[i].spec, *now = &record->settings.frontends[i];
+        const struct frontend_spec *known = &watch->routes[i].spec, *now = &record->settings.frontends[i];
         is = strcmp(known->name, now->name) == 0 && strcmp(known->dsn, now->dsn) == 0;
     }
     return is;
@@ -372,11 +372,11 @@ static void activate(struct watch *watch, const struct core *core)
     watch->epoch = core->record.epoch;
     watch->since_ms = uv_now(watch->loop);
     watch->n_frontends = core->record.settings.n_frontends;
-    watch->n_doors = count_doors(&core->record.settings);
-    watch->doors[watch->n_frontends] =
-        (struct door){.watch = watch, .is_direct = true, .verdict = &watch->verdicts[watch->n_frontends]};
+    watch->n_routes = count_routes(&core->record.settings);
+    watch->routes[watch->n_frontends] =
+        (struct route){.watch = watch, .is_direct = true, .verdict = &watch->verdicts[watch->n_frontends]};
     for (unsigned i = 0; i < watch->n_frontends; i++) {
-        watch->doors[i] = (struct door){
+        watch->routes[i] = (struct route){
             .watch = watch, .spec = core->record.settings.frontends[i], .verdict = &watch->verdicts[i]};
     }
     watch->paths->n_frontends += watch->n_frontends;
@@ -386,9 +386,9 @@ static void activate(struct watch *watch, const struct core *core)
 static void follow_cluster(struct watch *watch, const struct core *core, const struct node_status *primary)
 {
     bool is_recovering = record_is_recovering(&core->record), is_elected = core->leads && !watch->leads;
-    for (unsigned i = 0; i < watch->n_doors && (is_elected || (watch->is_recovering && !is_recovering));
+    for (unsigned i = 0; i < watch->n_routes && (is_elected || (watch->is_recovering && !is_recovering));
          i++) {
-        hang_up(&watch->doors[i]);
+        hang_up(&watch->routes[i]);
         verdict_forgive(&watch->verdicts[i]);
         if (is_elected && watch->verdicts[i].outcome.state != PATH_WORKING) {
             watch->verdicts[i] = (struct path_verdict){0};
@@ -415,7 +415,7 @@ static void tick(void *self, const struct core *core)
     }
     follow_cluster(watch, core, &primary);
     for (unsigned i = 0; i < watch->n_frontends; i++) {
-        attend_standing(&watch->doors[i], &core->record);
+        attend_standing(&watch->routes[i], &core->record);
     }
     if (!watch->is_recovering || uv_now(watch->loop) - watch->since_ms >= HOOKS_FIRST_MS) {
         start_attempts(watch, &core->record);
@@ -435,8 +435,8 @@ static void report(void *self, const struct core *core, struct reconciler_report
     /* The record may have changed since the last tick. */
     bool is_known = is_current(watch, &core->record) && watch->leads == core->leads;
     bool is_role_refused = false;
-    for (unsigned i = 0; is_known && i < watch->n_doors; i++) {
-        is_role_refused |= watch->doors[i].is_role_refused;
+    for (unsigned i = 0; is_known && i < watch->n_routes; i++) {
+        is_role_refused |= watch->routes[i].is_role_refused;
     }
     const struct settings *settings = &core->record.settings;
     const struct path_verdict *verdicts = is_known ? watch->verdicts : pending;

@@ -5,16 +5,16 @@
 #include "base/units.h"
 #include "cluster/reasons.h"
 #include "controller/core/status.h"
-#include "controller/reconcilers/reads/hold.h"
+#include "controller/reconcilers/reads/early_pause.h"
 
 static void reads_open(void *self, const struct reconciler_scope *scope)
 {
-    ((struct holds *)self)->host = scope->host;
+    ((struct early_pauses *)self)->host = scope->host;
 }
 
 static void reads_tick(void *self, const struct core *core)
 {
-    holds_tick(self, core);
+    early_pauses_tick(self, core);
 }
 
 /* A late standby that is back within its limit still waits for reads.hysteresis. */
@@ -104,11 +104,11 @@ static void reads_report(void *self, const struct core *core, struct reconciler_
 
 static void reads_close(void *self)
 {
-    holds_drop(self);
+    early_pauses_drop(self);
 }
 
 const struct reconciler reads_reconciler = {
-    .state_size = sizeof(struct holds),
+    .state_size = sizeof(struct early_pauses),
     .open = reads_open,
     .tick = reads_tick,
     .report = reads_report,

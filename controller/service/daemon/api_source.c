@@ -6,7 +6,7 @@
 #include "base/memory.h"
 #include "controller/act/steps/rollout.h"
 #include "controller/service/daemon/formats.h"
-#include "controller/service/daemon/gate.h"
+#include "controller/service/daemon/precheck.h"
 #include "controller/service/daemon/memos.h"
 #include "controller/service/daemon/revocations.h"
 #include "health/health.h"
@@ -148,12 +148,12 @@ static void request(void *data, const struct request *asked, api_reply_cb done, 
         return;
     }
     if (asked->kind == REQUEST_SWITCHOVER) {
-        const struct gate_options gate = {.membership = parts->membership,
-                                          .clusters = parts->clusters,
-                                          .requests = parts->requests,
-                                          .executor = parts->executor,
-                                          .reconcilers = parts->reconcilers};
-        gate_switchover(&gate, asked, done, ctx);
+        const struct precheck_options precheck = {.membership = parts->membership,
+                                                  .clusters = parts->clusters,
+                                                  .requests = parts->requests,
+                                                  .executor = parts->executor,
+                                                  .reconcilers = parts->reconcilers};
+        precheck_switchover(&precheck, asked, done, ctx);
         return;
     }
     requests_ask(parts->requests, asked, done, ctx);
@@ -468,9 +468,9 @@ static uint64_t quiet_ms(void *data, const char *cluster)
     return health_quiet_ms(((const struct api_parts *)data)->health, cluster);
 }
 
-static void stir(void *data, const char *cluster)
+static void end_rest(void *data, const char *cluster)
 {
-    health_stir(((const struct api_parts *)data)->health, cluster);
+    health_end_rest(((const struct api_parts *)data)->health, cluster);
 }
 
 struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *loop)
@@ -495,6 +495,6 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .tell_controllers = tell_controllers,
                                     .is_other_recovering = is_other_recovering,
                                     .quiet_ms = quiet_ms,
-                                    .stir = stir,
+                                    .end_rest = end_rest,
                                     .has_leader = has_leader};
 }

@@ -9,7 +9,7 @@
  * Only daemon.c and main.c know struct daemon. Every other part is given the parts below it that it needs, and
  * reports upwards through callbacks:
  *
- *     api_source > gate > machine, requests, proposals, everywhere, preflight, monitor, reconcilers > clusters, peers */
+ *     api_source > precheck > machine, requests, proposals, everywhere, preflight, monitor, reconcilers > clusters, peers */
 #ifndef DAEMON_DAEMON_H
 #define DAEMON_DAEMON_H
 

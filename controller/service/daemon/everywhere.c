@@ -7,7 +7,7 @@
 #include "base/memory.h"
 #include "cluster/skip_list.h"
 #include "controller/core/schema.h"
-#include "controller/service/daemon/pause_barrier.h"
+#include "controller/service/daemon/pause_start.h"
 #include "controller/core/status.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
@@ -64,7 +64,7 @@ struct everywhere {
     struct round *rounds; /* Owned. */
     struct visit *visits; /* Owned. */
     uint64_t next_id;
-    struct pause_barriers barriers;
+    struct pause_starts starts;
 };
 
 static bool needs_all(const struct hook_config *hook, enum hook_event event)
@@ -264,7 +264,7 @@ static void run_delayed(void *data, const struct core *core, const struct comman
 
 bool everywhere_delay(struct everywhere *everywhere, const struct core *core, const struct command *command)
 {
-    return pause_barriers_delay(&everywhere->barriers, core, command);
+    return pause_starts_delay(&everywhere->starts, core, command);
 }
 
 /* --- At the others. */
@@ -386,8 +386,8 @@ void everywhere_take(struct everywhere *everywhere, uint32_t from_id, const char
         run_for_leader(everywhere, from_id, json);
         return;
     }
-    if (strcmp(kind, PAUSE_BARRIER_REQUEST) == 0 || strcmp(kind, PAUSE_BARRIER_ANSWER) == 0) {
-        pause_barriers_take(&everywhere->barriers, from_id, kind, json);
+    if (strcmp(kind, PAUSE_START_REQUEST) == 0 || strcmp(kind, PAUSE_START_ANSWER) == 0) {
+        pause_starts_take(&everywhere->starts, from_id, kind, json);
         return;
     }
     struct result result;
@@ -407,14 +407,14 @@ struct everywhere *everywhere_new(const struct everywhere_options *options)
 {
     struct everywhere *everywhere = allocate(sizeof *everywhere);
     everywhere->options = *options;
-    everywhere->barriers =
-        (struct pause_barriers){.options = &everywhere->options, .run = run_delayed, .data = everywhere};
+    everywhere->starts =
+        (struct pause_starts){.options = &everywhere->options, .run = run_delayed, .data = everywhere};
     return everywhere;
 }
 
 void everywhere_free(struct everywhere *everywhere)
 {
-    pause_barriers_close(&everywhere->barriers);
+    pause_starts_close(&everywhere->starts);
     while (everywhere->rounds != NULL) {
         end_round(everywhere->rounds, false);
     }

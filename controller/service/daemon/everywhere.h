@@ -27,7 +27,7 @@ struct everywhere_options {
 struct everywhere *everywhere_new(const struct everywhere_options *options);
 void everywhere_free(struct everywhere *everywhere);
 
-/* True: the leader must not run @command now. That happens here, once its hooks are ready (pause_barrier.h). */
+/* True: the leader must not run @command now. That happens here, once its hooks are ready (pause_start.h). */
 bool everywhere_delay(struct everywhere *everywhere, const struct core *core, const struct command *command);
 
 /* Has that controller been silent for so long that its answer is not worth waiting for? */
@@ -45,7 +45,7 @@ bool everywhere_done(struct everywhere *everywhere, const char *cluster, uint64_
 /* The record of this controller may have changed: run what the leader decided on its present state. */
 void everywhere_go_on(struct everywhere *everywhere, const struct core *core);
 
-/* Messages of the others: "hooks" from the leader, "hooks-done" to it, and those of pause_barrier.h. */
+/* Messages of the others: "hooks" from the leader, "hooks-done" to it, and those of pause_start.h. */
 void everywhere_take(struct everywhere *everywhere, uint32_t from_id, const char *kind, const json_t *json);
 
 #endif

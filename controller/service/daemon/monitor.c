@@ -298,7 +298,7 @@ static void rest(struct job *job, uint64_t quiet_ms, uint64_t rest_ms)
     }
 }
 
-/* An agent watches a guarded pooler, and the test of the path stirs the cluster when one fails. Nothing but its hook
+/* An agent watches a guarded pooler, and the test of the path ends the rest when one fails. Nothing but its hook
  * watches any other frontend. */
 static bool are_frontends_watched(const struct executor *executor, const struct core *core)
 {

@@ -7,7 +7,7 @@
 
 #include "agent/process/vip_policy.h"
 #include "vip/neighbors.h"
-#include "vip/tenure.h"
+#include "vip/ownership.h"
 
 enum { TICK_MS = 100 };
 
@@ -23,44 +23,44 @@ static struct peer *const pg1 = &routing.peers[0], *const pg3 = &routing.peers[1
 static bool is_pg1_silent, is_pg3_silent, is_answered; /* The last: another machine answers probes. */
 static struct vip_policy policy;
 static struct vip_facts facts;
-static struct tenure tenure;
-static struct tenure_facts host;
+static struct ownership ownership;
+static struct ownership_facts host;
 static uint64_t now_ms;
 
 static void step_holder(void)
 {
-    tenure.rival_ms = is_answered && tenure.state != TENURE_FREE ? now_ms : tenure.rival_ms;
-    tenure_step(&tenure, &host, now_ms);
+    ownership.rival_ms = is_answered && ownership.state != OWNERSHIP_FREE ? now_ms : ownership.rival_ms;
+    ownership_step(&ownership, &host, now_ms);
 }
 
-static enum tenure_state after(uint64_t ms)
+static enum ownership_state after(uint64_t ms)
 {
     for (uint64_t end_ms = now_ms + ms; now_ms < end_ms;) {
         now_ms += TICK_MS;
         pg1->heard_ms = is_pg1_silent ? pg1->heard_ms : now_ms;
         pg3->heard_ms = is_pg3_silent ? pg3->heard_ms : now_ms;
-        facts.holds = tenure_holds(&tenure);
-        facts.is_pooler_stopped = tenure_is_pooler_stopped(&tenure, now_ms);
+        facts.holds = ownership_holds(&ownership);
+        facts.is_pooler_stopped = ownership_is_pooler_stopped(&ownership, now_ms);
         vip_policy_judge(&policy, &routing, &facts, now_ms);
         policy.request.sent_ms = now_ms;
-        tenure_hear(&tenure, &policy.request);
+        ownership_hear(&ownership, &policy.request);
         step_holder();
     }
-    return tenure.state;
+    return ownership.state;
 }
 
-static enum tenure_state without_agent(uint64_t ms)
+static enum ownership_state without_agent(uint64_t ms)
 {
     for (uint64_t end_ms = now_ms + ms; now_ms < end_ms;) {
         now_ms += TICK_MS;
         step_holder();
     }
-    return tenure.state;
+    return ownership.state;
 }
 
 static bool is_open(enum vip_port port)
 {
-    return tenure.closed_ms[port] == 0;
+    return ownership.closed_ms[port] == 0;
 }
 
 /* pg1 is the primary, and has the address. */
@@ -73,11 +73,11 @@ static int as_standby(void **state)
                                .peers = {{.name = "pg1", .vip = holder}, {.name = "pg3", .vip = ready}}};
     policy = (struct vip_policy){0};
     facts = (struct vip_facts){.is_possible = true, .pooler = POOLER_SERVING, .awake_ms = now_ms = 100000};
-    tenure = (struct tenure){0};
-    host = (struct tenure_facts){.is_possible = true, .has_connections = {true, true}};
+    ownership = (struct ownership){0};
+    host = (struct ownership_facts){.is_possible = true, .has_connections = {true, true}};
     is_pg1_silent = is_pg3_silent = false;
     is_answered = true;
-    return after(5000) != TENURE_FREE;
+    return after(5000) != OWNERSHIP_FREE;
 }
 
 static int as_primary(void **state)
@@ -86,17 +86,17 @@ static int as_primary(void **state)
     routing.local = primary;
     pg1->vip = ready;
     is_answered = false;
-    return after(10000) != TENURE_HELD;
+    return after(10000) != OWNERSHIP_HELD;
 }
 
 static void test_new_primary_waits_for_a_holder_that_reports(void **state)
 {
     (void)state;
     routing.local = primary;
-    assert_int_not_equal(after(2000), TENURE_HELD);
+    assert_int_not_equal(after(2000), OWNERSHIP_HELD);
     assert_true(policy.standing.claims);
     pg1->vip = ready;
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && is_open(VIP_POOLER));
 }
 
@@ -104,16 +104,16 @@ static void test_new_primary_does_not_wait_for_ever(void **state)
 {
     (void)state;
     routing.local = primary;
-    assert_int_equal(after(4100), TENURE_HELD);
+    assert_int_equal(after(4100), OWNERSHIP_HELD);
 }
 
 static void test_new_primary_does_not_wait_for_a_lost_host(void **state)
 {
     (void)state;
     is_pg1_silent = true;
-    assert_int_equal(after(2000), TENURE_FREE);
+    assert_int_equal(after(2000), OWNERSHIP_FREE);
     routing.local = primary;
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
 }
 
 static void test_old_primary_serves_until_its_pooler_has_resumed_and_then_drains(void **state)
@@ -121,14 +121,14 @@ static void test_old_primary_serves_until_its_pooler_has_resumed_and_then_drains
     (void)state;
     routing.local = (struct sample){.epoch = 6};
     facts.pooler = POOLER_REROUTING;
-    assert_int_equal(after(5000), TENURE_HELD);
+    assert_int_equal(after(5000), OWNERSHIP_HELD);
     assert_true(!is_open(VIP_SERVER) && is_open(VIP_POOLER));
     pg3->vip.claims = true;
-    assert_int_equal(after(1000), TENURE_HELD);
+    assert_int_equal(after(1000), OWNERSHIP_HELD);
     facts.pooler = POOLER_SERVING;
-    assert_int_equal(after(VIP_DRAIN_MS), TENURE_LEAVING);
+    assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_LEAVING);
     assert_false(is_open(VIP_POOLER));
-    assert_int_equal(after(TICK_MS), TENURE_FREE);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_FREE);
 }
 
 static void test_hook_that_hangs_does_not_keep_the_address(void **state)
@@ -138,7 +138,7 @@ static void test_hook_that_hangs_does_not_keep_the_address(void **state)
     facts.pooler = POOLER_REROUTING;
     pg3->vip.claims = true;
     host.has_connections[VIP_POOLER] = false;
-    assert_int_equal(after(2200), TENURE_FREE);
+    assert_int_equal(after(2200), OWNERSHIP_FREE);
 }
 
 static void test_isolated_host_lets_go(void **state)
@@ -146,26 +146,26 @@ static void test_isolated_host_lets_go(void **state)
     (void)state;
     is_pg1_silent = is_pg3_silent = true;
     routing.local.n_heard = routing.local.n_heard_sync = 0;
-    assert_int_equal(after(4000), TENURE_HELD);
-    assert_false(tenure.request.is_standby); /* Its sessions stay, although its port is closed. */
-    facts.pooler = POOLER_UNAVAILABLE;       /* The guard has closed it. */
-    assert_int_equal(after(2000), TENURE_FREE);
-    assert_int_equal(after(10000), TENURE_FREE);
+    assert_int_equal(after(4000), OWNERSHIP_HELD);
+    assert_false(ownership.request.is_standby); /* Its sessions stay, although its port is closed. */
+    facts.pooler = POOLER_UNAVAILABLE;          /* The guard has closed it. */
+    assert_int_equal(after(2000), OWNERSHIP_FREE);
+    assert_int_equal(after(10000), OWNERSHIP_FREE);
 }
 
 static void test_primary_gives_way_only_to_a_pooler(void **state)
 {
     (void)state;
-    tenure_hear(&tenure,
-                &(struct vip_request){.order = VIP_PAUSE, .is_open = {true, false}, .sent_ms = now_ms});
+    ownership_hear(&ownership,
+                   &(struct vip_request){.order = VIP_PAUSE, .is_open = {true, false}, .sent_ms = now_ms});
     facts.pooler = POOLER_UNAVAILABLE;
-    assert_int_equal(after(900), TENURE_HELD);
+    assert_int_equal(after(900), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && !is_open(VIP_POOLER));
-    assert_int_equal(after(1100), TENURE_FREE);
+    assert_int_equal(after(1100), OWNERSHIP_FREE);
     assert_false(policy.standing.claims);
     pg1->vip = pg3->vip = (struct vip_standing){0};
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
-    assert_int_equal(after(10000), TENURE_HELD);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
+    assert_int_equal(after(10000), OWNERSHIP_HELD);
 }
 
 static void test_standby_stands_in_only_for_a_vacant_address(void **state)
@@ -173,14 +173,14 @@ static void test_standby_stands_in_only_for_a_vacant_address(void **state)
     (void)state;
     is_pg1_silent = true;
     for (int i = 0; i < 100; i++) {
-        assert_int_not_equal(after(TICK_MS), TENURE_HELD);
+        assert_int_not_equal(after(TICK_MS), OWNERSHIP_HELD);
     }
     is_answered = false;
-    assert_int_equal(after(2000), TENURE_HELD);
+    assert_int_equal(after(2000), OWNERSHIP_HELD);
     assert_true(!is_open(VIP_SERVER) && is_open(VIP_POOLER));
-    assert_true(tenure.request.is_standby);
+    assert_true(ownership.request.is_standby);
     is_answered = true;
-    assert_int_equal(after(1000), TENURE_FREE);
+    assert_int_equal(after(1000), OWNERSHIP_FREE);
 }
 
 static void test_standby_does_not_stand_in_during_a_failover_or_out_of_turn(void **state)
@@ -188,9 +188,9 @@ static void test_standby_does_not_stand_in_during_a_failover_or_out_of_turn(void
     (void)state;
     is_answered = false;
     pg1->vip = ready;
-    assert_int_equal(after(1000), TENURE_FREE);
+    assert_int_equal(after(1000), OWNERSHIP_FREE);
     routing.local.is_streaming = false;
-    assert_int_equal(after(10000), TENURE_FREE);
+    assert_int_equal(after(10000), OWNERSHIP_FREE);
 }
 
 /* Otherwise the former holder's last announcement would line all stand-ins up. */
@@ -199,32 +199,32 @@ static void test_past_announcement_does_not_delay_a_stand_in(void **state)
     (void)state;
     is_answered = false;
     pg1->vip = (struct vip_standing){0};
-    tenure.rival_ms = now_ms;
-    assert_int_equal(after(VIP_PROBE_MS + TICK_MS), TENURE_HELD);
+    ownership.rival_ms = now_ms;
+    assert_int_equal(after(VIP_PROBE_MS + TICK_MS), OWNERSHIP_HELD);
 }
 
 static void test_address_outlasts_a_restart_of_the_agent_but_not_its_end(void **state)
 {
     (void)state;
-    assert_int_equal(without_agent(2000), TENURE_HELD);
+    assert_int_equal(without_agent(2000), OWNERSHIP_HELD);
     policy = (struct vip_policy){0};
     facts.awake_ms = now_ms;
     facts.pooler = POOLER_UNAVAILABLE; /* It has yet to ask PgBouncer and the server. */
     routing.local = (struct sample){0};
-    assert_int_equal(after(300), TENURE_HELD);
-    assert_int_equal(without_agent(VIP_ORDER_MS + VIP_DRAIN_MS), TENURE_FREE);
+    assert_int_equal(after(300), OWNERSHIP_HELD);
+    assert_int_equal(without_agent(VIP_ORDER_MS + VIP_DRAIN_MS), OWNERSHIP_FREE);
 }
 
 static void test_pause_closes_one_port_for_a_while(void **state)
 {
     (void)state;
-    tenure_hear(&tenure,
-                &(struct vip_request){.order = VIP_PAUSE, .is_open = {false, true}, .sent_ms = now_ms});
-    assert_int_equal(after(VIP_DRAIN_MS), TENURE_HELD);
+    ownership_hear(&ownership,
+                   &(struct vip_request){.order = VIP_PAUSE, .is_open = {false, true}, .sent_ms = now_ms});
+    assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_HELD);
     assert_true(!is_open(VIP_SERVER) && is_open(VIP_POOLER));
-    assert_false(tenure_is_drained(&tenure, &host, VIP_SERVER, now_ms));
+    assert_false(ownership_is_drained(&ownership, &host, VIP_SERVER, now_ms));
     (void)after(TICK_MS);
-    assert_true(tenure_is_drained(&tenure, &host, VIP_SERVER, now_ms));
+    assert_true(ownership_is_drained(&ownership, &host, VIP_SERVER, now_ms));
     (void)after(VIP_PAUSE_MS);
     assert_true(is_open(VIP_SERVER));
 }
@@ -238,44 +238,44 @@ static void test_resumed_primary_does_not_take_an_expired_address_back(void **st
     for (int i = 0; i < 40; i++) {
         (void)after(TICK_MS);
         assert_true(policy.standing.claims);
-        assert_false(tenure_holds(&tenure));
+        assert_false(ownership_holds(&ownership));
     }
     is_answered = host.is_missing = false;
-    assert_int_equal(after(1000), TENURE_HELD);
+    assert_int_equal(after(1000), OWNERSHIP_HELD);
 }
 
 static void test_resumed_primary_keeps_the_address_only_if_nobody_else_has_it(void **state)
 {
     (void)state;
     now_ms += 2000;
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
-    assert_true(tenure_is_probing(&tenure, now_ms));
-    assert_int_equal(after(1000), TENURE_HELD);
-    assert_false(tenure_is_probing(&tenure, now_ms));
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
+    assert_true(ownership_is_probing(&ownership, now_ms));
+    assert_int_equal(after(1000), OWNERSHIP_HELD);
+    assert_false(ownership_is_probing(&ownership, now_ms));
     now_ms += 2000;
     is_answered = true;
-    assert_int_equal(without_agent(TICK_MS), TENURE_LEAVING);
-    assert_int_equal(after(VIP_DRAIN_MS), TENURE_FREE);
+    assert_int_equal(without_agent(TICK_MS), OWNERSHIP_LEAVING);
+    assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_FREE);
 }
 
 static void test_removed_address_is_put_back_without_a_release(void **state)
 {
     (void)state;
     host.is_missing = true;
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
 }
 
 static void test_primary_waits_for_a_crashed_pooler_but_not_for_ever(void **state)
 {
     (void)state;
     facts.pooler = POOLER_UNAVAILABLE;
-    assert_int_equal(after(3900), TENURE_HELD);
+    assert_int_equal(after(3900), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && !is_open(VIP_POOLER));
-    assert_int_equal(after(VIP_DRAIN_MS), TENURE_LEAVING);
+    assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_LEAVING);
     facts.pooler = POOLER_SERVING;
-    assert_int_equal(after(TICK_MS), TENURE_HELD);
+    assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
     facts.pooler = POOLER_UNAVAILABLE;
-    assert_int_equal(after(5000), TENURE_FREE);
+    assert_int_equal(after(5000), OWNERSHIP_FREE);
 }
 
 static void test_only_a_lasting_rival_is_a_conflict(void **state)
@@ -283,10 +283,10 @@ static void test_only_a_lasting_rival_is_a_conflict(void **state)
     (void)state;
     routing.local = primary;
     is_pg1_silent = true;
-    assert_int_equal(after(VIP_RIVAL_MS), TENURE_HELD);
-    assert_false(tenure_is_contested(&tenure, now_ms));
-    assert_int_equal(after(2000), TENURE_HELD);
-    assert_true(tenure_is_contested(&tenure, now_ms));
+    assert_int_equal(after(VIP_RIVAL_MS), OWNERSHIP_HELD);
+    assert_false(ownership_is_contested(&ownership, now_ms));
+    assert_int_equal(after(2000), OWNERSHIP_HELD);
+    assert_true(ownership_is_contested(&ownership, now_ms));
 }
 
 static void test_only_unicast_addresses_are_accepted(void **state)

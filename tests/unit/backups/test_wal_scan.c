@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/backup/wal_scan.h"
-#include "cluster/tenure.h"
+#include "cluster/promotion.h"
 
 enum { PAGE = 8192, SEGMENT = 4 * PAGE, SEGMENTS = 6, RECORDS_MAX = 4000, LONGEST = 2 * SEGMENT };
 enum { XLOG, TRANSACTION, TABLESPACE = 5, HEAP = 10 };
@@ -175,21 +175,22 @@ static void test_a_tablespace_loses_its_location_wherever_its_record_is_cut(void
     }
 }
 
-static void test_the_name_of_a_tenure(void **state)
+static void test_the_name_of_a_promotion(void **state)
 {
     const char *stored = "pgregent-timeline-0000000B-1799086178336-9-1D000000-7-80078B0-AE53EBC1-restore";
-    struct tenure tenure;
-    char name[TENURE_NAME_SIZE];
+    struct promotion promotion;
+    char name[PROMOTION_NAME_SIZE];
     (void)state;
-    assert_true(tenure_parse(stored, &tenure));
-    assert_true(tenure.timeline == 11 && tenure.kind == TENURE_RESTORE && tenure.from_ms == 1799086178336);
-    assert_true(tenure.previous == 9 && tenure.previous_end == 0x1D000000);
-    assert_true(tenure.parent == 7 && tenure.fork == 0x80078B0 && tenure.fingerprint == 0xAE53EBC1);
-    assert_string_equal(tenure_format(&tenure, name), stored);
+    assert_true(promotion_parse(stored, &promotion));
+    assert_true(promotion.timeline == 11 && promotion.kind == PROMOTION_RESTORE &&
+                promotion.from_ms == 1799086178336);
+    assert_true(promotion.previous == 9 && promotion.previous_end == 0x1D000000);
+    assert_true(promotion.parent == 7 && promotion.fork == 0x80078B0 && promotion.fingerprint == 0xAE53EBC1);
+    assert_string_equal(promotion_format(&promotion, name), stored);
     assert_false(
-        tenure_parse("pgregent-timeline-00000002-1-1-0-1-0-00000000-restore.pgbackrest.tmp", &tenure));
-    assert_false(tenure_parse("pgregent-timeline-00000002-1-1-0-2-0-00000000-restore", &tenure));
-    assert_false(tenure_parse("pgregent-timeline-", &tenure));
+        promotion_parse("pgregent-timeline-00000002-1-1-0-1-0-00000000-restore.pgbackrest.tmp", &promotion));
+    assert_false(promotion_parse("pgregent-timeline-00000002-1-1-0-2-0-00000000-restore", &promotion));
+    assert_false(promotion_parse("pgregent-timeline-", &promotion));
 }
 
 int main(void)
@@ -199,7 +200,7 @@ int main(void)
         cmocka_unit_test(test_a_scan_from_any_segment_finds_each_later_record_and_its_time),
         cmocka_unit_test(test_damage_is_noticed_or_changes_no_record),
         cmocka_unit_test(test_a_tablespace_loses_its_location_wherever_its_record_is_cut),
-        cmocka_unit_test(test_the_name_of_a_tenure),
+        cmocka_unit_test(test_the_name_of_a_promotion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

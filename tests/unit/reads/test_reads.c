@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "base/problem_json.h"
-#include "controller/reconcilers/reads/hold.h"
+#include "controller/reconcilers/reads/early_pause.h"
 #include "controller/reconcilers/reads/reconciler.h"
 #include "tests/unit/api_world.h"
 
@@ -92,20 +92,20 @@ static void test_clients_are_held_only_when_nobody_reaches_the_primary(void **st
     struct world *world = *state;
     struct core *core = &world->core;
     core->opinions[0][PG1].verdict = VERDICT_DOWN;
-    assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_NONE);
     world_see(world, PG1, VERDICT_SUSPECT, 0);
-    assert_int_equal(hold_find_outage(core), OUTAGE_SUSPECTED);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_SUSPECTED);
     core->record.paused = true;
-    assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_NONE);
     core->record.recovery = (struct recovery){.id = 1, .kind = RECOVERY_SWITCHOVER, .step = STEP_BEGUN};
-    assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_NONE);
     core->record.recovery.kind = RECOVERY_FAILOVER;
-    assert_int_equal(hold_find_outage(core), OUTAGE_FAILOVER);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_FAILOVER);
     core->leads = false;
     core->awake_since_ms = core->now_ms; /* It may only be replaying its log. */
-    assert_int_equal(hold_find_outage(core), OUTAGE_NONE);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_NONE);
     core->awake_since_ms -= 3000;
-    assert_int_equal(hold_find_outage(core), OUTAGE_FAILOVER);
+    assert_int_equal(early_pause_find_outage(core), OUTAGE_FAILOVER);
 }
 
 static void test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one(void **state)
@@ -114,13 +114,13 @@ static void test_hold_goes_to_hooks_that_list_it_and_to_the_shipped_one(void **s
     struct hook_config hook = {.command = "/usr/lib/pgregent/hooks/pgbouncer",
                                .events = 1U << HOOK_PAUSE | 1U << HOOK_SWITCH};
     core->leads = false;
-    assert_false(hold_applies(&hook, core));
+    assert_false(early_pause_applies(&hook, core));
     hook.run_on = RUN_ON_EVERY;
-    assert_true(hold_applies(&hook, core));
+    assert_true(early_pause_applies(&hook, core));
     (void)strcpy(hook.command, "/etc/pgregent/hooks/my-pgbouncer");
-    assert_false(hold_applies(&hook, core));
+    assert_false(early_pause_applies(&hook, core));
     hook.events = 1U << HOOK_HOLD;
-    assert_true(hold_applies(&hook, core));
+    assert_true(early_pause_applies(&hook, core));
 }
 
 /* "CODE: MESSAGE. DETAIL" of the only problem, or "". */
@@ -129,7 +129,7 @@ static const char *find_problem(const struct world *world)
     static char text[2 * PHRASE_SIZE];
     struct reconciler_report report;
     report_init(&report);
-    reads_reconciler.report(&(struct holds){0}, &world->core, &report);
+    reads_reconciler.report(&(struct early_pauses){0}, &world->core, &report);
     assert_in_range(json_array_size(report.problems), 0, 1);
     const struct problem problem = problem_decode(json_array_get(report.problems, 0));
     (void)snprintf(text, sizeof text, "%s: %s. %s", problem.code, problem.message, problem.detail);

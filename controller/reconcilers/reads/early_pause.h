@@ -3,8 +3,8 @@
  * Left running, PgBouncer disconnects each client that sends a query while no server login succeeds. This runs the
  * hooks of the event `hold`, outside the core and its ledger: nothing waits for it. The hook bounds the pause
  * and ends it by itself, so this never has to resume (hooks/scripts/pgbouncer-pause.sh). */
-#ifndef READS_HOLD_H
-#define READS_HOLD_H
+#ifndef READS_EARLY_PAUSE_H
+#define READS_EARLY_PAUSE_H
 
 #include "controller/reconcilers/reconciler.h"
 
@@ -14,22 +14,22 @@ enum outage {
     OUTAGE_FAILOVER,  /* A failover has begun, and will end with `switch`. */
 };
 
-enum outage hold_find_outage(const struct core *core);
+enum outage early_pause_find_outage(const struct core *core);
 
 /* An entry of the shipped pgbouncer hook need not list the event, so older configurations get it too. */
-bool hold_applies(const struct hook_config *hook, const struct core *core);
+bool early_pause_applies(const struct hook_config *hook, const struct core *core);
 
-enum { HOLDS_MAX = 2 * HOOKS_MAX }; /* For each hook and kind of outage. */
+enum { EARLY_PAUSES_MAX = 2 * HOOKS_MAX }; /* For each hook and kind of outage. */
 
 /* Of one cluster. */
-struct holds {
+struct early_pauses {
     const struct reconciler_host *host;
-    struct hold *list[HOLDS_MAX]; /* Owned; up to the first NULL. */
+    struct early_pause *list[EARLY_PAUSES_MAX]; /* Owned; up to the first NULL. */
 };
 
-void holds_tick(struct holds *holds, const struct core *core);
+void early_pauses_tick(struct early_pauses *pauses, const struct core *core);
 
 /* A hook that is still running ends by itself. */
-void holds_drop(struct holds *holds);
+void early_pauses_drop(struct early_pauses *pauses);
 
 #endif

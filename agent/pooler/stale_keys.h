@@ -3,17 +3,17 @@
  * PgBouncer logs in to PostgreSQL with the SCRAM key of the role's last client. A new verifier makes that key useless,
  * even if the password is the same, and clients would wait for query_wait_timeout. One that gets an error connects
  * again, which renews the key for all. This is for the hosts on which eviction.h cannot disconnect them. */
-#ifndef AGENT_STRANDED_H
-#define AGENT_STRANDED_H
+#ifndef AGENT_STALE_KEYS_H
+#define AGENT_STALE_KEYS_H
 
 #include <jansson.h>
 
 #include "agent/agent.h"
 
 /* The verifiers by role, whenever the catalogs have been read. It keeps a reference. */
-void stranded_note_roles(json_t *roles);
+void stale_keys_note_roles(json_t *roles);
 
 /* Every second, while PgBouncer has loaded those verifiers. */
-void stranded_tick(const struct agent *agent);
+void stale_keys_tick(const struct agent *agent);
 
 #endif

@@ -1,4 +1,4 @@
-#include "agent/pooler/debts.h"
+#include "agent/pooler/undo.h"
 
 #include <poll.h>
 #include <signal.h>
@@ -15,9 +15,9 @@
 
 enum { RETRY_MS = 1000, ORPHAN_MS = 300000 };
 
-static const char *const names[DEBTS_NR] = {"pause", "wait", "idle", "size", "file"};
+static const char *const names[UNDO_NR] = {"pause", "wait", "idle", "size", "file"};
 
-#define DEBT_PATH(run_dir, debt) TEXT("%s/pooler-owed.%s", run_dir, names[debt])
+#define UNDO_PATH(run_dir, kind) TEXT("%s/pooler-owed.%s", run_dir, names[kind])
 
 static struct {
     const struct agent *agent;
@@ -44,7 +44,7 @@ static void on_exit_of_keeper(uv_process_t *process, int64_t status, int signal)
     uv_close((uv_handle_t *)process, on_closed);
 }
 
-void debts_tick(const struct agent *agent)
+void undo_tick(const struct agent *agent)
 {
     int ends[2];
     if (keeper.has_process || clock_now_ms() < keeper.start_ms ||
@@ -73,7 +73,7 @@ void debts_tick(const struct agent *agent)
     (void)close(ends[1]);
 }
 
-bool debt_note(enum debt debt, json_t *commands, uint64_t due_in_ms)
+bool undo_write(enum undo_kind kind, json_t *commands, uint64_t due_in_ms)
 {
     char directory[PATH_SIZE_MAX];
     uint32_t port;
@@ -85,31 +85,31 @@ bool debt_note(enum debt debt, json_t *commands, uint64_t due_in_ms)
     json_t *note = json_pack(
         "{s:i, s:I, s:s, s:s, s:s, s:o}", "agent", (int)getpid(), "due_ms",
         (json_int_t)clock_now_ms() + (json_int_t)due_in_ms, "host", directory, "port", PHRASE("%u", port),
-        "unless", debt == DEBT_PAUSE ? HOOK_STATE_PATH(config, "lease") : "", "commands", commands);
+        "unless", kind == UNDO_PAUSE ? HOOK_STATE_PATH(config, "lease") : "", "commands", commands);
     char *text = json_dumps(note, JSON_COMPACT);
-    const bool is_written = text != NULL && file_replace(DEBT_PATH(config->run_dir, debt), text, false);
+    const bool is_written = text != NULL && file_replace(UNDO_PATH(config->run_dir, kind), text, false);
     free(text);
     json_decref(note);
     return is_written && send(keeper.fd, "", 1, MSG_DONTWAIT | MSG_NOSIGNAL) == 1;
 }
 
-void debt_cancel(enum debt debt)
+void undo_cancel(enum undo_kind kind)
 {
     if (keeper.agent != NULL) {
-        (void)unlink(DEBT_PATH(keeper.agent->config.run_dir, debt));
+        (void)unlink(UNDO_PATH(keeper.agent->config.run_dir, kind));
     }
 }
 
-bool debt_exists(const struct agent_config *config, enum debt debt)
+bool undo_exists(const struct agent_config *config, enum undo_kind kind)
 {
-    return path_exists(DEBT_PATH(config->run_dir, debt));
+    return path_exists(UNDO_PATH(config->run_dir, kind));
 }
 
 /* --- The keeper */
 
-/* A PgBouncer that is down has nothing to undo, and one that hangs keeps the debt. A command may fail, such as RESUME of
+/* A PgBouncer that is down has nothing to undo, and one that hangs keeps the record. A command may fail, such as RESUME of
  * a database that is not paused. The hook script ends every pause once it has a lease, so RESUME must not lift its. */
-static bool pay(const json_t *note)
+static bool run_record(const json_t *note)
 {
     const char *const keys[] = {"dbname", "host", "port", "connect_timeout", NULL};
     const char *const values[] = {CONSOLE_LOGIN, json_text_at(note, "host"), json_text_at(note, "port"), "2",
@@ -125,12 +125,12 @@ static bool pay(const json_t *note)
             PQclear(PQexec(conn, json_string_value(command)));
         }
     }
-    const bool is_paid = is_down || PQstatus(conn) == CONNECTION_OK;
+    const bool is_done = is_down || PQstatus(conn) == CONNECTION_OK;
     PQfinish(conn);
-    return is_paid;
+    return is_done;
 }
 
-/* Returns the time until it has to look again; -1: there is no debt. */
+/* Returns the time until it has to look again; -1: there is no record. */
 static int look_at(const char *path, pid_t agent, bool is_orphan)
 {
     json_t *note = json_load_file(path, 0, NULL);
@@ -141,7 +141,7 @@ static int look_at(const char *path, pid_t agent, bool is_orphan)
         wait_ms = -1;
     } else if (now < due_ms) {
         wait_ms = due_ms - now < RETRY_MS ? (int)(due_ms - now) : RETRY_MS;
-    } else if (pay(note)) {
+    } else if (run_record(note)) {
         json_t *latest = json_load_file(path, 0, NULL);
         wait_ms = json_equal(note, latest) && unlink(path) == 0 ? -1 : RETRY_MS;
         json_decref(latest);
@@ -150,7 +150,7 @@ static int look_at(const char *path, pid_t agent, bool is_orphan)
     return wait_ms;
 }
 
-int debts_keep(const char *run_dir)
+int undo_run_keeper(const char *run_dir)
 {
     const pid_t agent = getppid();
     (void)prctl(PR_SET_NAME, "pgregent-keeper");
@@ -159,8 +159,8 @@ int debts_keep(const char *run_dir)
     for (uint64_t end_ms = 0;;) {
         char bytes[256];
         int wait_ms = -1;
-        for (enum debt debt = 0; debt < DEBTS_NR; debt++) {
-            const int its_ms = look_at(DEBT_PATH(run_dir, debt), agent, end_ms != 0);
+        for (enum undo_kind kind = 0; kind < UNDO_NR; kind++) {
+            const int its_ms = look_at(UNDO_PATH(run_dir, kind), agent, end_ms != 0);
             wait_ms = wait_ms < 0 || (its_ms >= 0 && its_ms < wait_ms) ? its_ms : wait_ms;
         }
         if (end_ms != 0 && (wait_ms < 0 || clock_now_ms() >= end_ms)) {

@@ -3,8 +3,8 @@
  * A connection cannot move to another host, so a client that is half logged in would get a reset. Before the address
  * leaves, or a program behind it stops, its port is therefore closed: the host ignores new connections, whose clients
  * repeat their SYN after a second. The logins under way finish meanwhile. */
-#ifndef VIP_TENURE_H
-#define VIP_TENURE_H
+#ifndef VIP_OWNERSHIP_H
+#define VIP_OWNERSHIP_H
 
 #include "vip/message.h"
 
@@ -18,11 +18,11 @@ enum {
     VIP_DOUBT_MS = 5000, /* By then the agent has learnt of it. */
 };
 
-enum tenure_state { TENURE_FREE, TENURE_PROBING, TENURE_HELD, TENURE_LEAVING };
+enum ownership_state { OWNERSHIP_FREE, OWNERSHIP_PROBING, OWNERSHIP_HELD, OWNERSHIP_LEAVING };
 
 /* All zeroes is a host without the address. */
-struct tenure {
-    enum tenure_state state;
+struct ownership {
+    enum ownership_state state;
     uint64_t since_ms;
     struct vip_request request;       /* The last order. */
     uint64_t paused_ms[VIP_PORTS_NR]; /* 0: not paused. */
@@ -32,7 +32,7 @@ struct tenure {
     uint64_t stalled_ms;              /* When the orders were last interrupted, as by a frozen host. */
 };
 
-struct tenure_facts {
+struct ownership_facts {
     bool is_possible; /* This host can hold the address. */
     bool is_ending;   /* So is the process. */
     bool is_missing;  /* The kernel has just been found without the address. */
@@ -40,16 +40,16 @@ struct tenure_facts {
     unsigned jitter_ms; /* Keeps two hosts that probe from taking the address together again and again. */
 };
 
-void tenure_hear(struct tenure *tenure, const struct vip_request *request);
-void tenure_step(struct tenure *tenure, const struct tenure_facts *facts, uint64_t now_ms);
+void ownership_hear(struct ownership *ownership, const struct vip_request *request);
+void ownership_step(struct ownership *ownership, const struct ownership_facts *facts, uint64_t now_ms);
 
-bool tenure_holds(const struct tenure *tenure);
+bool ownership_holds(const struct ownership *ownership);
 /* Is it too early to announce the address, because another host may have it? */
-bool tenure_is_probing(const struct tenure *tenure, uint64_t now_ms);
-bool tenure_is_drained(const struct tenure *tenure, const struct tenure_facts *facts, enum vip_port port,
-                       uint64_t now_ms);
-bool tenure_is_pooler_stopped(const struct tenure *tenure, uint64_t now_ms);
+bool ownership_is_probing(const struct ownership *ownership, uint64_t now_ms);
+bool ownership_is_drained(const struct ownership *ownership, const struct ownership_facts *facts,
+                          enum vip_port port, uint64_t now_ms);
+bool ownership_is_pooler_stopped(const struct ownership *ownership, uint64_t now_ms);
 /* Does another machine use the address although any former holder must have let go? */
-bool tenure_is_contested(const struct tenure *tenure, uint64_t now_ms);
+bool ownership_is_contested(const struct ownership *ownership, uint64_t now_ms);
 
 #endif

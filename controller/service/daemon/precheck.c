@@ -1,4 +1,4 @@
-#include "controller/service/daemon/gate.h"
+#include "controller/service/daemon/precheck.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,8 +12,8 @@
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/service/api/api.h"
 
-struct gate {
-    struct gate_options options;
+struct precheck {
+    struct precheck_options options;
     struct request request;
     requests_reply_cb done;
     void *ctx;
@@ -24,25 +24,25 @@ struct gate {
     json_t *answer;    /* Of a dry run; else NULL. */
 };
 
-static const struct core *find_core(const struct gate *gate)
+static const struct core *find_core(const struct precheck *precheck)
 {
-    return gate->options.membership->is_stopping
+    return precheck->options.membership->is_stopping
                ? NULL
-               : clusters_find(gate->options.clusters, gate->request.cluster);
+               : clusters_find(precheck->options.clusters, precheck->request.cluster);
 }
 
-static uint32_t find_target(const struct gate *gate, const struct core *core)
+static uint32_t find_target(const struct precheck *precheck, const struct core *core)
 {
-    uint32_t wanted = record_find(&core->record, gate->request.node);
+    uint32_t wanted = record_find(&core->record, precheck->request.node);
     return wanted != NO_NODE ? wanted : core_switchover_candidate(core, 0);
 }
 
-static void reply(struct gate *gate, int code, struct problem answer)
+static void reply(struct precheck *precheck, int code, struct problem answer)
 {
-    gate->done(gate->ctx, code, answer);
-    json_decref(gate->answer);
-    free(gate->findings);
-    free(gate);
+    precheck->done(precheck->ctx, code, answer);
+    json_decref(precheck->answer);
+    free(precheck->findings);
+    free(precheck);
 }
 
 /* The first finding about @node with one of @effects. A node that does not answer is left to the core. */
@@ -86,7 +86,7 @@ static const struct finding *find_stuck_standby(const struct core *core, const s
 }
 
 /* Returns true if @node is unfit to become the primary; @ret_why then says why. */
-static bool is_unfit(const struct gate *gate, const struct core *core, const struct finding *findings,
+static bool is_unfit(const struct precheck *precheck, const struct core *core, const struct finding *findings,
                      unsigned n, uint32_t node, struct kept_problem *ret_why)
 {
     const struct finding *finding = find_unfitness(core, findings, n, node);
@@ -94,7 +94,7 @@ static bool is_unfit(const struct gate *gate, const struct core *core, const str
         finding_to_problem(finding, core->cluster, ret_why);
         return true;
     }
-    return reconcilers_bar_switchover(gate->options.reconcilers, core, node, gate->request.skip_hooks,
+    return reconcilers_bar_switchover(precheck->options.reconcilers, core, node, precheck->request.skip_hooks,
                                       ret_why);
 }
 
@@ -112,10 +112,10 @@ static bool is_as_good(const struct core *core, uint32_t node, uint32_t best)
 }
 
 /* For a request that names no node. NO_NODE: all are @unfit. */
-static uint32_t choose(const struct gate *gate, const struct core *core, nodeset unfit)
+static uint32_t choose(const struct precheck *precheck, const struct core *core, nodeset unfit)
 {
     uint32_t best = core_switchover_candidate(core, unfit);
-    nodeset avoided = unfit | gate->backed_up;
+    nodeset avoided = unfit | precheck->backed_up;
     if (best == NO_NODE || (avoided & NODE_BIT(best)) == 0) {
         return best;
     }
@@ -129,19 +129,19 @@ static uint32_t choose(const struct gate *gate, const struct core *core, nodeset
 }
 
 /* Returns true if something stands in the way, and describes it. May choose the request's node. */
-static bool is_barred(struct gate *gate, const struct core *core, const struct finding *findings, unsigned n,
-                      struct kept_problem *ret_why)
+static bool is_barred(struct precheck *precheck, const struct core *core, const struct finding *findings,
+                      unsigned n, struct kept_problem *ret_why)
 {
-    struct request *request = &gate->request;
+    struct request *request = &precheck->request;
     nodeset candidates = core_candidates(core), unfit = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(gate, core, findings, n, i, ret_why)) {
+        if ((candidates & NODE_BIT(i)) != 0 && is_unfit(precheck, core, findings, n, i, ret_why)) {
             unfit |= NODE_BIT(i);
         }
     }
     uint32_t wanted = record_find(&core->record, request->node);
-    if (request->node[0] == '\0' && (unfit | gate->backed_up) != 0) {
-        wanted = choose(gate, core, unfit);
+    if (request->node[0] == '\0' && (unfit | precheck->backed_up) != 0) {
+        wanted = choose(precheck, core, unfit);
         if (wanted == NO_NODE && unfit != 0) {
             wanted = (uint32_t)__builtin_ctz(unfit); /* Refused below, with its reason. */
         }
@@ -150,7 +150,7 @@ static bool is_barred(struct gate *gate, const struct core *core, const struct f
         }
     }
     if (wanted != NO_NODE && (unfit & NODE_BIT(wanted)) != 0) {
-        return is_unfit(gate, core, findings, n, wanted, ret_why);
+        return is_unfit(precheck, core, findings, n, wanted, ret_why);
     }
     const struct finding *stuck = find_stuck_standby(core, findings, n);
     if (stuck != NULL) {
@@ -161,147 +161,150 @@ static bool is_barred(struct gate *gate, const struct core *core, const struct f
 
 static void on_drift_known(void *data, const json_t *drift)
 {
-    struct gate *gate = data;
-    json_t *problems = json_object_get(gate->answer, "problems");
+    struct precheck *precheck = data;
+    json_t *problems = json_object_get(precheck->answer, "problems");
     const size_t first = json_array_size(problems);
-    drift_list_problems(drift, gate->request.cluster,
-                        json_string_value(json_object_get(gate->answer, "candidate")), problems);
+    drift_list_problems(drift, precheck->request.cluster,
+                        json_string_value(json_object_get(precheck->answer, "candidate")), problems);
     for (size_t i = first; i < json_array_size(problems); i++) {
         (void)json_object_set_new(json_array_get(problems, i), "kind", json_string("drift"));
         (void)json_object_del(json_array_get(problems, i), "cause"); /* A forecast is not grouped. */
     }
-    char *text = json_dumps(gate->answer, JSON_COMPACT);
+    char *text = json_dumps(precheck->answer, JSON_COMPACT);
     if (text == NULL) {
         abort();
     }
-    reply(gate, ERR_OK, PROBLEM(.message = text));
+    reply(precheck, ERR_OK, PROBLEM(.message = text));
     free(text);
 }
 
 static void on_forecast(void *data)
 {
-    struct gate *gate = data;
-    const struct core *core = find_core(gate);
+    struct precheck *precheck = data;
+    const struct core *core = find_core(precheck);
     if (core == NULL) {
-        on_drift_known(gate, NULL);
+        on_drift_known(precheck, NULL);
     } else {
-        reconcilers_find_drift(gate->options.reconcilers, core, on_drift_known, gate);
+        reconcilers_find_drift(precheck->options.reconcilers, core, on_drift_known, precheck);
     }
 }
 
 /* The forecast comes last, so it delays no refusal, and no other request waits for it. */
 static void on_decided(void *data, int code, struct problem answer)
 {
-    struct gate *gate = data;
-    if (code != ERR_OK || gate->answer == NULL) {
-        reply(gate, code, answer);
+    struct precheck *precheck = data;
+    if (code != ERR_OK || precheck->answer == NULL) {
+        reply(precheck, code, answer);
         return;
     }
-    const struct core *core = find_core(gate);
-    uint32_t target = core == NULL ? NO_NODE : find_target(gate, core);
+    const struct core *core = find_core(precheck);
+    uint32_t target = core == NULL ? NO_NODE : find_target(precheck, core);
     if (target == NO_NODE) {
-        reply(gate, ERR_REFUSED,
+        reply(precheck, ERR_REFUSED,
               PROBLEM(.code = "state_changed", .message = "the cluster changed during the dry run",
                       .hint = "Run the command again."));
         return;
     }
-    (void)json_object_set_new(gate->answer, "message",
+    (void)json_object_set_new(precheck->answer, "message",
                               fields_encode_text(answer.message, strlen(answer.message) + 1));
-    (void)json_object_set_new(gate->answer, "warning", api_show_warning(answer));
-    (void)json_object_set_new(gate->answer, "candidate", json_string(core->record.nodes[target].spec.name));
-    forecast_switchover(gate->options.executor, core, target, gate->request.skip_hooks,
-                        json_object_get(gate->answer, "problems"), on_forecast, gate);
+    (void)json_object_set_new(precheck->answer, "warning", api_show_warning(answer));
+    (void)json_object_set_new(precheck->answer, "candidate",
+                              json_string(core->record.nodes[target].spec.name));
+    forecast_switchover(precheck->options.executor, core, target, precheck->request.skip_hooks,
+                        json_object_get(precheck->answer, "problems"), on_forecast, precheck);
 }
 
-static void note_findings(struct gate *gate, const struct core *core, const struct finding *findings,
+static void note_findings(struct precheck *precheck, const struct core *core, const struct finding *findings,
                           unsigned n)
 {
-    const uint32_t target = find_target(gate, core);
+    const uint32_t target = find_target(precheck, core);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if (i == core->record.primary || i == target) {
-            impact_of_findings(json_object_get(gate->answer, "problems"), core->cluster,
+            impact_of_findings(json_object_get(precheck->answer, "problems"), core->cluster,
                                core->record.nodes[i].spec.name, findings, n);
         }
         if (core->fitness[i].is_impaired && core->fitness[i].obstacle[0] != '\0') {
-            impact_of_impairment(json_object_get(gate->answer, "problems"), core->record.nodes[i].spec.name,
-                                 core->fitness[i].obstacle);
+            impact_of_impairment(json_object_get(precheck->answer, "problems"),
+                                 core->record.nodes[i].spec.name, core->fitness[i].obstacle);
         }
     }
 }
 
-static void decide(struct gate *gate)
+static void decide(struct precheck *precheck)
 {
-    if (--gate->pending > 0) {
+    if (--precheck->pending > 0) {
         return;
     }
-    const struct finding *findings = gate->findings;
-    const unsigned n = gate->n_findings;
-    const struct core *core = find_core(gate);
+    const struct finding *findings = precheck->findings;
+    const unsigned n = precheck->n_findings;
+    const struct core *core = find_core(precheck);
     /* Otherwise the findings are outdated, and the core refuses the request. */
     bool is_current = core != NULL && core->record.adopted && !record_is_unsettled(&core->record) &&
-                      core->record.committed_epoch == gate->request.committed_epoch;
+                      core->record.committed_epoch == precheck->request.committed_epoch;
     struct kept_problem why;
-    bool is_refused = is_current && is_barred(gate, core, findings, n, &why);
-    if (findings == NULL || !gate->options.membership->is_leader || gate->options.membership->is_stopping) {
-        reply(gate, ERR_REFUSED,
+    bool is_refused = is_current && is_barred(precheck, core, findings, n, &why);
+    if (findings == NULL || !precheck->options.membership->is_leader ||
+        precheck->options.membership->is_stopping) {
+        reply(precheck, ERR_REFUSED,
               PROBLEM(.code = "not_leader", .message = "this controller is no longer the leader",
                       .hint = "Run the command again."));
     } else if (is_refused) {
-        reply(gate, ERR_REFUSED,
+        reply(precheck, ERR_REFUSED,
               PROBLEM(why.code, why.subject, PHRASE("cannot switch over: %s", why.message), why.detail,
                       why.hint));
     } else {
-        if (is_current && gate->answer != NULL) {
-            note_findings(gate, core, findings, n);
+        if (is_current && precheck->answer != NULL) {
+            note_findings(precheck, core, findings, n);
         }
-        requests_ask(gate->options.requests, &gate->request, on_decided, gate);
+        requests_ask(precheck->options.requests, &precheck->request, on_decided, precheck);
     }
 }
 
 static void on_checked(void *data, const struct finding *findings, unsigned n)
 {
-    struct gate *gate = data;
-    gate->findings = allocate_copy(findings, n * sizeof *findings);
-    gate->n_findings = n;
-    decide(gate);
+    struct precheck *precheck = data;
+    precheck->findings = allocate_copy(findings, n * sizeof *findings);
+    precheck->n_findings = n;
+    decide(precheck);
 }
 
 static void on_prepared(void *data)
 {
-    struct gate *gate = data;
-    const struct core *core = find_core(gate);
+    struct precheck *precheck = data;
+    const struct core *core = find_core(precheck);
     if (core == NULL || !core->leads || !core->record.adopted) {
-        decide(gate);
+        decide(precheck);
         return;
     }
-    executor_recheck(gate->options.executor, core, NULL, on_checked, gate);
+    executor_recheck(precheck->options.executor, core, NULL, on_checked, precheck);
 }
 
 static void on_backups_known(void *data, nodeset backed_up)
 {
-    struct gate *gate = data;
-    gate->backed_up = backed_up;
-    decide(gate);
+    struct precheck *precheck = data;
+    precheck->backed_up = backed_up;
+    decide(precheck);
 }
 
-void gate_switchover(const struct gate_options *options, const struct request *request,
-                     requests_reply_cb done, void *ctx)
+void precheck_switchover(const struct precheck_options *options, const struct request *request,
+                         requests_reply_cb done, void *ctx)
 {
-    struct gate *gate = allocate(sizeof *gate);
-    *gate = (struct gate){.options = *options, .request = *request, .done = done, .ctx = ctx};
-    gate->answer = request->flag ? json_pack("{s:n, s:n, s:[]}", "message", "recovery", "problems") : NULL;
-    const struct core *core = find_core(gate);
+    struct precheck *precheck = allocate(sizeof *precheck);
+    *precheck = (struct precheck){.options = *options, .request = *request, .done = done, .ctx = ctx};
+    precheck->answer =
+        request->flag ? json_pack("{s:n, s:n, s:[]}", "message", "recovery", "problems") : NULL;
+    const struct core *core = find_core(precheck);
     if (core == NULL || !core->leads || !core->record.adopted || core->record.paused ||
         record_is_unsettled(&core->record) || core_switchover_candidate(core, 0) == NO_NODE) {
-        requests_ask(options->requests, request, on_decided, gate); /* It is refused there. */
+        requests_ask(options->requests, request, on_decided, precheck); /* It is refused there. */
         return;
     }
     if (request->committed_epoch == 0) { /* The request is about this primary, not about a successor. */
-        gate->request.committed_epoch = core->record.committed_epoch;
+        precheck->request.committed_epoch = core->record.committed_epoch;
     }
     const nodeset candidates = core_candidates(core) & recheck_nodes(core);
     const bool has_choice = request->node[0] == '\0' && __builtin_popcount(candidates) > 1;
-    gate->pending = 2;
-    forecast_backups(options->executor, core, has_choice ? candidates : 0, on_backups_known, gate);
-    reconcilers_prepare_switchover(options->reconcilers, core, on_prepared, gate);
+    precheck->pending = 2;
+    forecast_backups(options->executor, core, has_choice ? candidates : 0, on_backups_known, precheck);
+    reconcilers_prepare_switchover(options->reconcilers, core, on_prepared, precheck);
 }

@@ -1,4 +1,4 @@
-#include "controller/reconcilers/reads/hold.h"
+#include "controller/reconcilers/reads/early_pause.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ enum {
 };
 
 /* One hook during one outage of one cluster. */
-struct hold {
+struct early_pause {
     char cluster[NAME_SIZE];
     char hook[NAME_SIZE];
     enum outage outage;
@@ -35,7 +35,7 @@ struct hold {
     struct hook_run run;
 };
 
-enum outage hold_find_outage(const struct core *core)
+enum outage early_pause_find_outage(const struct core *core)
 {
     const struct record *record = &core->record;
     bool may_be_behind = !core->leads && core->now_ms - core->awake_since_ms < CATCH_UP_MS;
@@ -51,7 +51,7 @@ enum outage hold_find_outage(const struct core *core)
     return is_missed && !record->paused ? OUTAGE_SUSPECTED : OUTAGE_NONE;
 }
 
-bool hold_applies(const struct hook_config *hook, const struct core *core)
+bool early_pause_applies(const struct hook_config *hook, const struct core *core)
 {
     const bool is_implied = hook_is_shipped(hook, "pgbouncer") &&
                             hook_serves(hook, core->cluster, HOOK_PAUSE) &&
@@ -73,7 +73,7 @@ static bool is_refusing(const struct core *core)
 
 static void on_run(struct hook_run *run)
 {
-    struct hold *hold = run->data;
+    struct early_pause *hold = run->data;
     hold->is_running = false;
     hold->has_held = run->exit_code == 0;
     hold->is_over = hold->has_held || run->exit_code > EXIT_TRY_LATER;
@@ -86,7 +86,7 @@ static void on_run(struct hook_run *run)
     }
 }
 
-static void start(const struct holds *holds, struct hold *hold, const struct hook_config *hook,
+static void start(const struct early_pauses *pauses, struct early_pause *hold, const struct hook_config *hook,
                   const struct core *core)
 {
     static const char event_prefix[] = "PGREGENT_EVENT=";
@@ -106,7 +106,7 @@ static void start(const struct holds *holds, struct hold *hold, const struct hoo
         .recovery_id = record->recovery.id,
         .attempt = hold->attempts,
         .deadline_ms = hook->timeout_ms,
-        .controller = holds->host->config->name,
+        .controller = pauses->host->config->name,
         .settings = &record->settings,
         .primary = &record->nodes[record->primary].spec,
         .configured = configured,
@@ -120,14 +120,14 @@ static void start(const struct holds *holds, struct hold *hold, const struct hoo
     const struct hook_input input = {
         .command = hook->command, .environment = environment, .timeout_ms = hook->timeout_ms};
     hold->run.data = hold;
-    hold->is_running = hook_run_start(&hold->run, holds->host->loop, &input, on_run) == ERR_OK;
+    hold->is_running = hook_run_start(&hold->run, pauses->host->loop, &input, on_run) == ERR_OK;
     free(environment);
 }
 
 /* The place of that hold, or else a free one. NULL: reloads have renamed too many hooks during this outage. */
-static struct hold **find(struct holds *holds, const char *hook, enum outage outage)
+static struct early_pause **find(struct early_pauses *pauses, const char *hook, enum outage outage)
 {
-    for (struct hold **at = holds->list; at < holds->list + HOLDS_MAX; at++) {
+    for (struct early_pause **at = pauses->list; at < pauses->list + EARLY_PAUSES_MAX; at++) {
         if (*at == NULL || ((*at)->outage == outage && strcmp((*at)->hook, hook) == 0)) {
             return at;
         }
@@ -135,21 +135,21 @@ static struct hold **find(struct holds *holds, const char *hook, enum outage out
     return NULL;
 }
 
-static void look_after(struct holds *holds, const struct hook_config *hook, const struct core *core,
+static void look_after(struct early_pauses *pauses, const struct hook_config *hook, const struct core *core,
                        enum outage outage)
 {
-    struct hold **at = find(holds, hook->name, outage);
+    struct early_pause **at = find(pauses, hook->name, outage);
     if (at == NULL) {
         return;
     }
     /* In a quick failover a second run would only compete with `switch` for the processor. */
-    struct hold **suspected = find(holds, hook->name, OUTAGE_SUSPECTED);
-    const struct hold *first = suspected == NULL ? NULL : *suspected;
+    struct early_pause **suspected = find(pauses, hook->name, OUTAGE_SUSPECTED);
+    const struct early_pause *first = suspected == NULL ? NULL : *suspected;
     if (outage == OUTAGE_FAILOVER && first != NULL && (first->has_held || first->is_running) &&
         core->now_ms - first->started_ms < QUICK_FAILOVER_MS) {
         return;
     }
-    struct hold *hold = *at;
+    struct early_pause *hold = *at;
     if (hold == NULL) {
         hold = allocate(sizeof *hold);
         (void)snprintf(hold->cluster, sizeof hold->cluster, "%s", core->cluster);
@@ -165,13 +165,13 @@ static void look_after(struct holds *holds, const struct hook_config *hook, cons
     }
     if (!hold->is_running && !hold->is_over && hold->attempts < ATTEMPTS_MAX &&
         (hold->attempts == 0 || core->now_ms - hold->started_ms >= RETRY_MS)) {
-        start(holds, hold, hook, core);
+        start(pauses, hold, hook, core);
     }
 }
 
-void holds_drop(struct holds *holds)
+void early_pauses_drop(struct early_pauses *pauses)
 {
-    for (struct hold **at = holds->list; at < holds->list + HOLDS_MAX && *at != NULL; at++) {
+    for (struct early_pause **at = pauses->list; at < pauses->list + EARLY_PAUSES_MAX && *at != NULL; at++) {
         (*at)->is_dropped = true;
         if (!(*at)->is_running) {
             free(*at);
@@ -180,17 +180,17 @@ void holds_drop(struct holds *holds)
     }
 }
 
-void holds_tick(struct holds *holds, const struct core *core)
+void early_pauses_tick(struct early_pauses *pauses, const struct core *core)
 {
-    const struct config *config = holds->host->config;
-    enum outage outage = hold_find_outage(core);
+    const struct config *config = pauses->host->config;
+    enum outage outage = early_pause_find_outage(core);
     if (outage == OUTAGE_NONE) {
-        holds_drop(holds);
+        early_pauses_drop(pauses);
         return;
     }
     for (unsigned i = 0; i < config->n_hooks; i++) {
-        if (hold_applies(&config->hooks[i], core)) {
-            look_after(holds, &config->hooks[i], core, outage);
+        if (early_pause_applies(&config->hooks[i], core)) {
+            look_after(pauses, &config->hooks[i], core, outage);
         }
     }
 }
