@@ -14,6 +14,11 @@ static const void *at(const void *object, size_t offset)
     return (const char *)object + offset;
 }
 
+static const char *key_of(const struct field *field)
+{
+    return field->key != NULL ? field->key : field->name;
+}
+
 static bool all_zero(const void *p, size_t size)
 {
     const unsigned char *bytes = p;
@@ -80,6 +85,7 @@ static json_t *encode_one(const struct field *field, const void *value, unsigned
         (void)memcpy(&number, value, sizeof number);
         return json_string(field->names[number]);
     case FIELD_TYPE_STRUCT: return fields_encode_as(field->schema, value, format);
+    case FIELD_TYPE_JSON: return json_incref(*(json_t *const *)value);
     case FIELD_TYPE_END: break;
     }
     return NULL;
@@ -172,7 +178,7 @@ const char *fields_find_unknown(const struct schema *schema, const json_t *json)
     json_object_foreach((json_t *)(uintptr_t)json, name, member)
     {
         const struct field *f = schema->fields;
-        while (f->type != FIELD_TYPE_END && strcmp(f->name, name) != 0) {
+        while (f->type != FIELD_TYPE_END && strcmp(key_of(f), name) != 0) {
             f++;
         }
         const char *unknown = f->type == FIELD_TYPE_END ? name : find_unknown_in(f, member);
@@ -197,7 +203,8 @@ json_t *fields_encode_as(const struct schema *schema, const void *object, unsign
     for (const struct field *f = schema->fields; json != NULL && f->type != FIELD_TYPE_END; f++) {
         json_t *value;
         unsigned count = count_written(f, object);
-        if (count == 0 || f->since > format) {
+        bool is_written = f->condition != 0 ? *(const bool *)at(object, f->condition - 1) : count > 0;
+        if (!is_written || f->since > format) {
             continue;
         }
         if (f->count_max == 0) {
@@ -213,7 +220,7 @@ json_t *fields_encode_as(const struct schema *schema, const void *object, unsign
                 }
             }
         }
-        if (json_object_set_new_nocheck(json, f->name, value) != 0) {
+        if (json_object_set_new_nocheck(json, key_of(f), value) != 0) {
             json_decref(json);
             json = NULL;
         }
@@ -295,6 +302,7 @@ static int decode_one(const struct field *field, const json_t *json, void *value
         }
         return wrong(field, "one of its known words", err);
     case FIELD_TYPE_STRUCT: return fields_decode(field->schema, json, value, err);
+    case FIELD_TYPE_JSON: *(const json_t **)value = json; return ERR_OK;
     case FIELD_TYPE_END: break;
     }
     return error_set(err, ERR_INVALID, "\"%s\": no such type", field->name);
@@ -323,6 +331,19 @@ static int decode_member(const struct field *field, const json_t *json, void *ob
     return ERR_OK;
 }
 
+/* NULL: it is absent. */
+static const json_t *take_member(const struct field *field, const json_t *json, void *object)
+{
+    const json_t *member = json_object_get(json, key_of(field));
+    if (member == NULL || json_is_null(member)) {
+        return NULL;
+    }
+    if (field->condition != 0) {
+        ((bool *)object)[field->condition - 1] = true;
+    }
+    return member;
+}
+
 int fields_decode(const struct schema *schema, const json_t *json, void *ret_object, struct error *err)
 {
     (void)memset(ret_object, 0, schema->size);
@@ -330,8 +351,8 @@ int fields_decode(const struct schema *schema, const json_t *json, void *ret_obj
         return error_set(err, ERR_INVALID, "%s: expected an object", schema->name);
     }
     for (const struct field *f = schema->fields; f->type != FIELD_TYPE_END; f++) {
-        const json_t *member = json_object_get(json, f->name);
-        if (member != NULL && !json_is_null(member)) {
+        const json_t *member = take_member(f, json, ret_object);
+        if (member != NULL) {
             int rv = decode_member(f, member, ret_object, err);
             if (rv != ERR_OK) {
                 return rv;
@@ -339,6 +360,51 @@ int fields_decode(const struct schema *schema, const json_t *json, void *ret_obj
         }
     }
     return ERR_OK;
+}
+
+static void read_one(const struct field *field, const json_t *json, char *value)
+{
+    struct error ignored;
+    if (field->type == FIELD_TYPE_STRUCT) {
+        fields_read(field->schema, json, value);
+    } else if (field->is_prose && json_is_string(json)) {
+        const char *text = json_string_value(json);
+        for (size_t i = 0; text[i] != '\0' && i < field->size - 1; i++) {
+            value[i] = text[i] >= ' ' && text[i] <= '~' ? text[i] : ' ';
+        }
+    } else {
+        (void)decode_one(field, json, value, &ignored);
+    }
+}
+
+void fields_read(const struct schema *schema, const json_t *json, void *ret_object)
+{
+    char *object = memset(ret_object, 0, schema->size);
+    for (const struct field *f = schema->fields; f->type != FIELD_TYPE_END; f++) {
+        const json_t *member = take_member(f, json, object);
+        if (member != NULL && f->count_max == 0) {
+            read_one(f, member, object + f->offset);
+        }
+        for (unsigned i = 0; i < f->count_max && i < json_array_size(member); i++) {
+            read_one(f, json_array_get(member, i), object + f->offset + i * f->size);
+            if (!f->uncounted) {
+                *(unsigned *)(void *)(object + f->count_offset) = i + 1;
+            }
+        }
+    }
+}
+
+void fields_release(const struct schema *schema, void *object)
+{
+    for (const struct field *f = schema->fields; f->type != FIELD_TYPE_END; f++) {
+        void *value = (char *)object + f->offset;
+        if (f->type == FIELD_TYPE_JSON) {
+            json_decref(*(json_t **)value);
+            *(json_t **)value = NULL;
+        } else if (f->type == FIELD_TYPE_STRUCT && f->count_max == 0) {
+            fields_release(f->schema, value);
+        }
+    }
 }
 
 char *fields_to_text(const struct schema *schema, const void *object)

@@ -15,6 +15,10 @@
  *     FIELD_ENUM(struct entry, kind, entry_names, FIELD_VALUES_SINCE([ENTRY_EXAMPLE] = 2)),
  *
  * Likewise an array with `.growth` needs that format only while it has more elements than fitted before.
+ *
+ * A message that was released before it had a table keeps its keys, and says where an absent member differs from zero:
+ *
+ *     FIELD_BOOL(struct leader_orders, starts, .key = "start", FIELD_IF(struct leader_orders, has_start)),
  */
 #ifndef BASE_FIELDS_H
 #define BASE_FIELDS_H
@@ -36,12 +40,16 @@ enum field_type {
     FIELD_TYPE_TEXT,   /* char[size], always terminated */
     FIELD_TYPE_ENUM,   /* an enum (of int size), written by name */
     FIELD_TYPE_STRUCT, /* another struct with a table of its own */
+    FIELD_TYPE_JSON,   /* json_t *, a document of another module. A decoded one is borrowed. */
 };
 
 struct schema;
 
 struct field {
     const char *name;
+    const char *key;  /* In JSON; NULL: @name. */
+    size_t condition; /* FIELD_IF(); 0: none. */
+    bool is_prose;    /* FIELD_TYPE_TEXT: fields_read() cuts it to fit, and keeps only printable ASCII. */
     enum field_type type;
     size_t offset;
     size_t size; /* Of one element. */
@@ -62,6 +70,9 @@ struct field {
         const char *name;   /* Of what does not fit those, for people. */
     } growth;
 };
+
+/* The member is written, even if it is zero, exactly when the bool @flag is set. Decoding sets that. */
+#define FIELD_IF(owner, flag) .condition = (offsetof(owner, flag) + 1)
 
 #define FIELD_VALUES_MAX        64
 #define FIELD_VALUES_SINCE(...) .values_since = ((const uint8_t[FIELD_VALUES_MAX]){__VA_ARGS__})
@@ -84,6 +95,11 @@ struct schema {
 #define FIELD_I64(owner, member, ...)  FIELD_ONE(owner, member, I64, __VA_ARGS__)
 #define FIELD_LSN(owner, member, ...)  FIELD_ONE(owner, member, LSN, __VA_ARGS__)
 #define FIELD_TEXT(owner, member, ...) FIELD_ONE(owner, member, TEXT, __VA_ARGS__)
+#define FIELD_JSON(owner, member, ...)                                                                       \
+    {                                                                                                        \
+        .name = #member, .type = FIELD_TYPE_JSON, .offset = offsetof(owner, member),                         \
+        .size = sizeof(json_t *), __VA_ARGS__                                                                \
+    }
 #define FIELD_ENUM(owner, member, enum_names, ...)                                                           \
     FIELD_ONE(owner, member, ENUM, .names = (enum_names), __VA_ARGS__)
 #define FIELD_STRUCT(owner, member, of_schema, ...)                                                          \
@@ -131,6 +147,13 @@ json_t *fields_encode_optional(const char *text);
 /* Fill @ret_object (all of it: what is not named becomes zero). On an error it says which member and what was
  * expected, and @ret_object holds nothing of use. */
 int fields_decode(const struct schema *schema, const json_t *json, void *ret_object, struct error *err);
+
+/* The same for a message that may be of any release, and of which every usable part counts. A member that does not fit
+ * its field is zero, and an array ends where it is full. @json may be anything, or NULL. */
+void fields_read(const struct schema *schema, const json_t *json, void *ret_object);
+
+/* Drops the references of the FIELD_JSON() members, for an object that owns them. */
+void fields_release(const struct schema *schema, void *object);
 
 /* The lowest format that can hold @object. Above 1, @ret_name (optional) is the member or enum value that needs
  * it. */

@@ -52,6 +52,7 @@ static json_t *make_value(const struct field *field, json_t *old)
     case FIELD_TYPE_TEXT: return make_text(field->size);
     case FIELD_TYPE_ENUM: return make_word(field->names);
     case FIELD_TYPE_STRUCT:
+    case FIELD_TYPE_JSON:
     case FIELD_TYPE_END: break;
     }
     json_t *object = json_is_object(old) ? json_incref(old) : json_object();

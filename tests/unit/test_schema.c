@@ -43,6 +43,7 @@ static void fill_one(const struct field *field, char *value, unsigned *seed)
         (void)memcpy(value, &word, sizeof word);
         break;
     case FIELD_TYPE_STRUCT: fill(field->schema, value, seed); break;
+    case FIELD_TYPE_JSON:
     case FIELD_TYPE_END: fail();
     }
 }
@@ -78,6 +79,7 @@ static size_t field_alignment(const struct field *field)
     case FIELD_TYPE_I64:
     case FIELD_TYPE_LSN: return sizeof(uint64_t);
     case FIELD_TYPE_STRUCT: return alignment(field->schema);
+    case FIELD_TYPE_JSON:
     case FIELD_TYPE_END: break;
     }
     fail();
