@@ -17,25 +17,14 @@
  *     damaged      {backups, segments} that are known to be unreadable; damage_serial: when the last was added
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
  *     timelines    names of promotions (cluster/promotion.h); timelines_of: their system identifier; timeline_epoch: of the last
- *     damage_of    the id of the last restore whose damage it has noted
- *
- * RESTORE_MEMO:
- *
- *     serial, id   the second is that of the copy's task; first_id: that of its first copy, which the API shows
- *     state        copying ─► ready ─► stopping ─► installing ─► promoting ─► finished; or failed; or undoing
- *     is_under_way, is_replacing   follow from that, for runner/conflicts.c
- *     operator, time_ms, node, beside, in_place, staging, confirmed, repository, source, shown
- *     followers    the other nodes that make a copy; ready_ms: since when they are waited for
- *     plan         of the agent (agent/backup/plan.h); copy: the result of its task; problem: why it failed
- *     epoch        the record's, when the copy began and then when the cluster was stopped
- *     former_timeline   the one that the cluster has left, if the backup is its own; former_end: where its commits end
- *     marked_ms    up to when the archive was complete at the start */
+ *     damage_of    the id of the last restore whose damage it has noted */
 #ifndef BACKUPS_INTERNAL_H
 #define BACKUPS_INTERNAL_H
 
 #include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "cluster/repository.h"
+#include "controller/reconcilers/restore_state.h"
 #include "controller/reconcilers/runner/call.h"
 #include "controller/reconcilers/runner/conflicts.h"
 #include "controller/reconcilers/runner/runner.h"
@@ -101,6 +90,11 @@ static inline const json_t *backups_memo(const struct backups *backups, const st
     return backups->host->memo(backups->host->data, core->cluster, name);
 }
 
+static inline struct restore_state backups_restore(const struct backups *backups, const struct core *core)
+{
+    return restore_state_read(backups_memo(backups, core, RESTORE_MEMO));
+}
+
 static inline bool json_flag_at(const json_t *object, const char *key)
 {
     return json_is_true(json_object_get(object, key));
@@ -151,6 +145,7 @@ void backups_call(struct backups *backups, struct runner *runner, uint32_t node,
                   const char *action, json_t *arguments, uint64_t timeout_ms);
 /* Its failure, with the node's name in the message. It borrows from @ret_kept. */
 struct problem backups_blame(struct problem problem, const char *node, struct kept_problem *ret_kept);
+uint64_t backups_next_serial(uint64_t serial, const struct core *core);
 /* A copy of @memo, or a new one, with the next serial. */
 json_t *backups_revise(const json_t *memo, const struct core *core);
 
@@ -185,24 +180,25 @@ void schedule_want(json_t *memo, const char *kind);
 /* A new BACKUPS_MEMO, for the repository of @holder. It keeps the schedule of @memo, which may be NULL. */
 json_t *schedule_adopt(const json_t *memo, const json_t *holder, const struct core *core);
 
-/* Stores @memo, which it takes over, with that @state. */
-void restore_save(struct job *job, json_t *memo, const char *state);
+/* Stores @next with that @step and the next serial. Its own step is still the last one. */
+void restore_save(struct job *job, struct restore_state next, enum restore_step step);
 
 /* Does BACKUPS_MEMO have the cluster's present timeline? */
 bool timelines_are_noted(const struct core *core, const json_t *memo);
 
-/* --- followers.c. @memo is RESTORE_MEMO. */
+/* --- followers.c */
 
-nodeset followers_find(const struct core *core, const json_t *memo);
+nodeset followers_find(const struct core *core, const struct restore_state *restore);
 bool followers_is_prepared(const json_t *task);
 /* One whose copy is worth waiting for, or NO_NODE. They get as long again as the first copy took, and a minute. */
-uint32_t followers_find_awaited(const struct backups *backups, const struct core *core, const json_t *memo);
+uint32_t followers_find_awaited(const struct backups *backups, const struct core *core,
+                                const struct restore_state *restore);
 /* Starts the copy of any node, with @more arguments, which it takes over. For a restore in place, the node is first asked to
  * give up its data. The second function tells from the job's result that it has. */
-void followers_start_copy(struct backups *backups, struct runner *runner, const json_t *memo, uint32_t node,
-                          json_t *more);
-bool followers_note_surrender(struct backups *backups, const struct runner *runner, const json_t *memo,
-                              uint32_t node);
+void followers_start_copy(struct backups *backups, struct runner *runner, const struct restore_state *restore,
+                          uint32_t node, json_t *more);
+bool followers_note_surrender(struct backups *backups, const struct runner *runner,
+                              const struct restore_state *restore, uint32_t node);
 
 /* --- The orders. Each is the step() of the runner `order`. */
 

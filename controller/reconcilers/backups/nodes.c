@@ -206,10 +206,14 @@ struct problem backups_blame(struct problem problem, const char *node, struct ke
 }
 
 /* An agent refuses a task with a lower id than it has seen, also after the memo was removed. */
+uint64_t backups_next_serial(uint64_t serial, const struct core *core)
+{
+    return serial < (uint64_t)core->wall_ms ? (uint64_t)core->wall_ms : serial + 1;
+}
+
 json_t *backups_revise(const json_t *memo, const struct core *core)
 {
     json_t *next = memo != NULL ? json_deep_copy(memo) : json_object();
-    const uint64_t serial = json_count_at(memo, "serial") + 1, now = (uint64_t)core->wall_ms;
-    json_put_number(next, "serial", serial > now ? serial : now);
+    json_put_number(next, "serial", backups_next_serial(json_count_at(memo, "serial"), core));
     return next;
 }

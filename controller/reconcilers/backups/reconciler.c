@@ -97,8 +97,8 @@ static bool take_request(void *self, const struct core *core, const struct reque
                          reconciler_reply_cb done, void *ctx)
 {
     const struct backups *backups = self;
-    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
-    const bool needs_pause = json_flag_at(memo, "is_replacing") && !json_text_is(memo, "state", "promoting");
+    const struct restore_state restore = backups_restore(backups, core);
+    const bool needs_pause = restore.is_replacing && restore.step != RESTORING_PROMOTING;
     const bool interferes = request->kind == REQUEST_SWITCHOVER
                                 ? !request->is_unattended
                                 : needs_pause && !backups->is_asking &&

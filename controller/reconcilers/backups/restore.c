@@ -27,42 +27,40 @@ struct round {
     struct backups *backups;
     struct runner *runner;
     const struct core *core;
-    const json_t *memo;
+    struct restore_state state; /* A step changes it before enter(). */
     uint32_t node;
     const char *name;
 };
 
-void restore_save(struct job *job, json_t *memo, const char *state)
+void restore_save(struct job *job, struct restore_state next, enum restore_step step)
 {
-    const bool is_over = strcmp(state, "finished") == 0 || strcmp(state, "failed") == 0;
-    const bool is_preparing =
-        !json_flag_at(memo, "in_place") && (strcmp(state, "copying") == 0 || strcmp(state, "ready") == 0);
-    if (!json_text_is(memo, "state", state)) {
+    const bool is_over = step == RESTORING_FINISHED || step == RESTORING_FAILED;
+    const bool is_preparing = !next.in_place && (step == RESTORING_COPYING || step == RESTORING_READY);
+    if (next.step != step) {
         log_info("restore.step", "cluster=%s node=%s state=%s msg=\"the restore to %s is %s\"",
-                 job->core->cluster, json_text_at(memo, "node"), state,
-                 json_text_at(json_object_get(memo, "plan"), "to"), state);
+                 job->core->cluster, next.node, restore_step_names[step], next.plan.to,
+                 restore_step_names[step]);
     }
-    (void)json_object_update_new(memo, json_pack("{s:s, s:b, s:b}", "state", state, "is_under_way",
-                                                 !is_over && !json_flag_at(memo, "beside"), "is_replacing",
-                                                 !is_over && !is_preparing));
-    job_save(job, RESTORE_MEMO, memo);
+    next.serial = backups_next_serial(next.serial, job->core);
+    next.step = step;
+    next.is_under_way = !is_over && !next.beside;
+    next.is_replacing = !is_over && !is_preparing;
+    json_t *memo = fields_encode(&restore_state_schema, &next);
+    job_save(job, RESTORE_MEMO, json_deep_copy(memo));
+    json_decref(memo);
 }
 
-/* @changes may be NULL. */
-static void enter(struct round *round, const char *state, json_t *changes)
+static void enter(struct round *round, enum restore_step step)
 {
-    json_t *next = backups_revise(round->memo, round->core);
-    if (changes != NULL) {
-        (void)json_object_update_new(next, changes);
-    }
-    restore_save(&round->runner->job, next, state);
+    restore_save(&round->runner->job, round->state, step);
 }
 
-static void give_up(struct round *round, const char *state, struct problem problem)
+static void give_up(struct round *round, enum restore_step step, struct problem problem)
 {
     struct kept_problem kept;
-    enter(round, state,
-          json_pack("{s:o}", "problem", problem_encode(backups_blame(problem, round->name, &kept))));
+    round->state.problem = problem_encode(backups_blame(problem, round->name, &kept));
+    enter(round, step);
+    json_decref(round->state.problem);
 }
 
 /* Returns true if the last job has failed. It is then tried again after a pause. */
@@ -79,18 +77,15 @@ static bool retries(struct round *round)
 }
 
 /* A staging cluster keeps its own. */
-static uint64_t find_identifier(const json_t *memo, const struct record *record)
+static uint64_t find_identifier(const struct restore_state *state, const struct record *record)
 {
-    return json_flag_at(memo, "staging")
-               ? record->system_identifier
-               : strtoull(json_text_at(json_object_get(memo, "plan"), "system_identifier"), NULL, 10);
+    return state->staging ? record->system_identifier : strtoull(state->plan.system_identifier, NULL, 10);
 }
 
 static void ask_core(struct round *round, enum request_kind kind, const char *text)
 {
     const struct record *record = &round->core->record;
-    struct request *request =
-        job_new_request(&round->runner->job, kind, json_text_at(round->memo, "operator"));
+    struct request *request = job_new_request(&round->runner->job, kind, round->state.operator_name);
     (void)text_format(request->text, sizeof request->text, "%s", text);
     if (kind == REQUEST_FAILOVER || kind == REQUEST_RECLONE) {
         (void)text_format(request->node, sizeof request->node, "%s", round->name);
@@ -98,7 +93,7 @@ static void ask_core(struct round *round, enum request_kind kind, const char *te
     if (kind == REQUEST_FAILOVER) {
         request->flag = true;
         request->committed_epoch = record->committed_epoch;
-        request->restored_identifier = find_identifier(round->memo, record);
+        request->restored_identifier = find_identifier(&round->state, record);
     }
     round->backups->is_asking = true;
     job_request(&round->runner->job, request);
@@ -129,15 +124,14 @@ static json_t *find_verifier(const struct round *round)
 static void fail_copy(struct round *round, const json_t *damage, struct problem problem)
 {
     const json_t *policy = backups_memo(round->backups, round->core, BACKUPS_MEMO);
-    if (damage != NULL &&
-        backups_is_own_repository(round->backups, round->core, json_object_get(round->memo, "shown")) &&
-        json_count_at(policy, "damage_of") != json_count_at(round->memo, "id")) {
+    if (damage != NULL && backups_is_own_repository(round->backups, round->core, round->state.shown) &&
+        json_count_at(policy, "damage_of") != round->state.id) {
         json_t *next = backups_revise(policy, round->core);
-        json_put_number(next, "damage_of", json_count_at(round->memo, "id"));
+        json_put_number(next, "damage_of", round->state.id);
         schedule_note_damage(next, damage);
         job_save(&round->runner->job, BACKUPS_MEMO, next);
     } else {
-        give_up(round, json_flag_at(round->memo, "in_place") ? "undoing" : "failed", problem);
+        give_up(round, round->state.in_place ? RESTORING_UNDOING : RESTORING_FAILED, problem);
     }
 }
 
@@ -145,12 +139,12 @@ static void fail_copy(struct round *round, const json_t *damage, struct problem 
 static bool attend_copy(struct round *round)
 {
     struct runner *runner = round->runner;
-    const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
-                                           json_count_at(round->memo, "id"));
+    const json_t *task =
+        backups_find_task(round->backups, round->core, round->node, SLOT_COPY, round->state.id);
     if (runner->has_result && runner->job.code == ERR_REFUSED) {
         fail_copy(round, NULL, problem_borrow(&runner->job.problem));
     } else if (runner->has_result &&
-               followers_note_surrender(round->backups, runner, round->memo, round->node)) {
+               followers_note_surrender(round->backups, runner, &round->state, round->node)) {
         runner_say(runner, "%s", "");
     } else if (runner->has_result) {
         runner_say(runner, "%s", runner->job.code == ERR_OK ? "" : EXPLAIN(&runner->job));
@@ -169,7 +163,7 @@ static bool attend_copy(struct round *round)
                   PROBLEM(.code = "restore_failed", .message = "the copy was interrupted several times",
                           .hint = "See the log of pgregent-agent there."));
     } else {
-        followers_start_copy(round->backups, runner, round->memo, round->node,
+        followers_start_copy(round->backups, runner, &round->state, round->node,
                              json_pack("{s:o*}", "verifier", find_verifier(round)));
     }
     return false;
@@ -178,28 +172,29 @@ static bool attend_copy(struct round *round)
 static void step_copying(struct round *round)
 {
     if (attend_copy(round)) {
-        const json_t *task = backups_find_task(round->backups, round->core, round->node, SLOT_COPY,
-                                               json_count_at(round->memo, "id"));
-        enter(round, "ready",
-              json_pack("{s:o, s:I}", "copy", json_deep_copy(json_object_get(task, "result")), "ready_ms",
-                        (json_int_t)round->core->wall_ms));
+        const json_t *task =
+            backups_find_task(round->backups, round->core, round->node, SLOT_COPY, round->state.id);
+        fields_read(&restore_copy_schema, json_object_get(task, "result"), &round->state.copy);
+        round->state.has_copy = true;
+        round->state.ready_ms = round->core->wall_ms;
+        enter(round, RESTORING_READY);
     }
 }
 
 static void step_ready(struct round *round)
 {
     struct kept_problem why;
-    if (!attend_copy(round) || !json_flag_at(round->memo, "confirmed")) {
+    if (!attend_copy(round) || !round->state.confirmed) {
         return;
     }
-    const uint32_t awaited = followers_find_awaited(round->backups, round->core, round->memo);
+    const uint32_t awaited = followers_find_awaited(round->backups, round->core, &round->state);
     if (conflicts_find(round->backups->host, round->core, INTENT_RESTORE, &why)) {
         runner_say(round->runner, "%s", why.message);
     } else if (awaited != NO_NODE) {
         runner_say(round->runner, "%s is making its own copy, to follow as a standby",
                    backups_node_name(round->core, awaited));
     } else {
-        enter(round, "stopping", NULL);
+        enter(round, RESTORING_STOPPING);
     }
 }
 
@@ -209,11 +204,10 @@ static void step_ready(struct round *round)
 static bool is_copy_outdated(const struct round *round)
 {
     const struct record *record = &round->core->record;
-    const json_t *copy = json_object_get(round->memo, "copy");
     const uint32_t newest = record->n_timelines == 0 ? 0 : record->timelines[record->n_timelines - 1].number;
-    return copy != NULL && find_identifier(round->memo, record) == record->system_identifier &&
-           json_count_at(copy, "timeline") <= newest + (record->recovery.step == STEP_PROMOTING) &&
-           record->epoch != json_count_at(round->memo, "epoch");
+    return round->state.has_copy && find_identifier(&round->state, record) == record->system_identifier &&
+           round->state.copy.timeline <= newest + (record->recovery.step == STEP_PROMOTING) &&
+           record->epoch != round->state.epoch;
 }
 
 /* For a primary that cannot tell. Each commit that it has acknowledged is on a standby. */
@@ -235,12 +229,12 @@ static uint64_t find_received(const struct core *core)
 static void end_stopping(struct round *round, uint64_t final_lsn)
 {
     const struct record *record = &round->core->record;
-    json_t *changes = json_pack("{s:I}", "epoch", (json_int_t)record->epoch);
-    if (find_identifier(round->memo, record) == record->system_identifier && record->timeline != 0) {
-        json_put_number(changes, "former_timeline", record->timeline);
-        json_put_number(changes, "former_end", final_lsn != 0 ? final_lsn : find_received(round->core));
+    round->state.epoch = record->epoch;
+    if (find_identifier(&round->state, record) == record->system_identifier && record->timeline != 0) {
+        round->state.former_timeline = record->timeline;
+        round->state.former_end = final_lsn != 0 ? final_lsn : find_received(round->core);
     }
-    enter(round, json_object_get(round->memo, "copy") == NULL ? "copying" : "installing", changes);
+    enter(round, round->state.has_copy ? RESTORING_INSTALLING : RESTORING_COPYING);
 }
 
 static void step_stopping(struct round *round)
@@ -256,9 +250,9 @@ static void step_stopping(struct round *round)
     if (is_copy_outdated(round) && owns_pause(record)) {
         ask_core(round, REQUEST_RESUME, "");
     } else if (is_copy_outdated(round)) {
-        enter(round, "copying",
-              json_pack("{s:I, s:I}", "id", (json_int_t)json_count_at(round->memo, "serial") + 1, "epoch",
-                        (json_int_t)record->epoch));
+        round->state.id = round->state.serial + 1;
+        round->state.epoch = record->epoch;
+        enter(round, RESTORING_COPYING);
     } else if (!record->paused || record->pause_for_ms != 0) {
         ask_core(round, REQUEST_PAUSE, RESTORE_PAUSE_REASON);
     } else if (runner->stage == STOP) { /* If it cannot be stopped, the core fences it. */
@@ -286,31 +280,31 @@ static void step_installing(struct round *round)
     struct runner *runner = round->runner;
     const struct record *record = &round->core->record;
     const bool has_succeeded = runner->has_result && runner->job.code == ERR_OK;
-    if (record->epoch !=
-        json_count_at(round->memo, "epoch")) { /* Nothing else begins an epoch during the pause. */
+    if (record->epoch != round->state.epoch) { /* Nothing else begins an epoch during the pause. */
         (void)FAILPOINT("restore.recorded");
-        enter(round, "promoting", NULL);
+        enter(round, RESTORING_PROMOTING);
     } else if (runner->stage == INSTALLED && !has_succeeded) {
         runner->stage = INSTALL;
         if (strcmp(runner->job.problem.code, "restore_failed") == 0) {
-            give_up(round, "undoing", problem_borrow(&runner->job.problem));
+            give_up(round, RESTORING_UNDOING, problem_borrow(&runner->job.problem));
         } else {
             (void)retries(round);
         }
     } else if (runner->stage == INSTALL) {
         runner->stage = INSTALLED;
         runner_say(runner, "%s", runner->failures == 0 ? "" : PHRASE("%s", runner->waits_for));
-        backups_call(round->backups, runner, round->node, round->memo, AGENT_RESTORE,
-                     json_pack("{s:I, s:b}", "id", (json_int_t)json_count_at(round->memo, "id"), "staging",
-                               json_flag_at(round->memo, "staging")),
-                     INSTALL_MS);
+        backups_call(
+            round->backups, runner, round->node, backups_memo(round->backups, round->core, RESTORE_MEMO),
+            AGENT_RESTORE,
+            json_pack("{s:I, s:b}", "id", (json_int_t)round->state.id, "staging", round->state.staging),
+            INSTALL_MS);
     } else if (!retries(round)) {
-        const unsigned former = (unsigned)json_count_at(round->memo, "former_timeline");
+        const unsigned former = round->state.former_timeline;
         runner->stage = RECORD;
         (void)FAILPOINT("restore.installed");
         ask_core(round, REQUEST_FAILOVER,
                  PHRASE("a restore%s to %s", former == 0 ? "" : PHRASE(" from timeline %u", former),
-                        json_text_at(json_object_get(round->memo, "plan"), "to")));
+                        round->state.plan.to));
     }
 }
 
@@ -319,11 +313,11 @@ static void step_promoting(struct round *round)
     const struct core *core = round->core;
     const struct record *record = &core->record;
     const json_t *policy = backups_memo(round->backups, core, BACKUPS_MEMO);
-    const bool is_staging = json_flag_at(round->memo, "staging");
-    if (json_count_at(policy, "restored") != json_count_at(round->memo, "id") &&
-        (!is_staging || policy != NULL)) {
-        json_t *next = schedule_adopt(policy, is_staging ? policy : round->memo, core);
-        json_put_number(next, "restored", json_count_at(round->memo, "id"));
+    const bool is_staging = round->state.staging;
+    if (json_count_at(policy, "restored") != round->state.id && (!is_staging || policy != NULL)) {
+        json_t *next = schedule_adopt(
+            policy, is_staging ? policy : backups_memo(round->backups, core, RESTORE_MEMO), core);
+        json_put_number(next, "restored", round->state.id);
         json_put_number(next, "restored_ms", (uint64_t)core->wall_ms);
         (void)json_object_del(next, "task");
         (void)json_object_del(next, "proof_task");
@@ -336,15 +330,14 @@ static void step_promoting(struct round *round)
     } else {
         bool is_restored = record->recovery.restores;
         for (unsigned i = 0; i < record->n_history; i++) {
-            is_restored |=
-                record->history[i].restores && record->history[i].epoch > json_count_at(round->memo, "epoch");
+            is_restored |= record->history[i].restores && record->history[i].epoch > round->state.epoch;
         }
         if (is_restored && policy != NULL && !timelines_are_noted(core, policy)) { /* That needs this memo. */
             runner_say(round->runner, "%s", "");
         } else if (is_restored) {
-            enter(round, "finished", NULL);
+            enter(round, RESTORING_FINISHED);
         } else {
-            give_up(round, "failed",
+            give_up(round, RESTORING_FAILED,
                     PROBLEM(.code = "restore_failed",
                             .message = "an operator has made another node the primary"));
         }
@@ -355,8 +348,7 @@ static void step_promoting(struct round *round)
 static uint32_t find_unsound(const struct round *round)
 {
     const struct record *record = &round->core->record;
-    const nodeset followers =
-        json_flag_at(round->memo, "in_place") ? followers_find(round->core, round->memo) : 0;
+    const nodeset followers = round->state.in_place ? followers_find(round->core, &round->state) : 0;
     for (uint32_t i = 0; i < round->core->n_slots; i++) {
         if ((i == round->node || (followers & NODE_BIT(i)) != 0) && i != record->primary &&
             record->nodes[i].duty != DUTY_RECLONE) {
@@ -371,8 +363,8 @@ static void step_undoing(struct round *round)
     enum { QUARANTINE, START, RESUME };
     const struct record *record = &round->core->record;
     struct runner *runner = round->runner;
-    if (record->epoch != json_count_at(round->memo, "epoch") && record->recovery.restores) {
-        enter(round, "promoting", NULL); /* The entry was on its way. */
+    if (record->epoch != round->state.epoch && record->recovery.restores) {
+        enter(round, RESTORING_PROMOTING); /* The entry was on its way. */
     } else if (runner->stage == QUARANTINE && find_unsound(round) != NO_NODE &&
                !record_is_unsettled(record)) {
         round->name = backups_node_name(round->core, find_unsound(round));
@@ -385,8 +377,8 @@ static void step_undoing(struct round *round)
         job_run(&runner->job, run_start_node, record->primary, STOP_MS, false);
     } else if (owns_pause(record)) {
         ask_core(round, REQUEST_RESUME, "");
-    } else if (json_object_get(round->memo, "problem") != NULL) {
-        enter(round, "failed", NULL);
+    } else if (round->state.problem != NULL) {
+        enter(round, RESTORING_FAILED);
     } else {
         job_save(&runner->job, RESTORE_MEMO, json_null());
     }
@@ -394,38 +386,30 @@ static void step_undoing(struct round *round)
 
 static uint64_t find_mark(const void *self, const struct core *core)
 {
-    const json_t *memo = backups_memo(self, core, RESTORE_MEMO);
-    return json_text_is(memo, "state", "finished") || json_text_is(memo, "state", "failed")
-               ? 0
-               : json_count_at(memo, "serial");
+    const struct restore_state state = backups_restore(self, core);
+    return state.step == RESTORING_FINISHED || state.step == RESTORING_FAILED ? 0 : state.serial;
 }
 
 static void step(void *self, const struct core *core)
 {
-    static const struct {
-        const char *state;
-        void (*step)(struct round *round);
-    } steps[] = {{"copying", step_copying},       {"ready", step_ready},         {"stopping", step_stopping},
-                 {"installing", step_installing}, {"promoting", step_promoting}, {"undoing", step_undoing}};
+    static void (*const steps[RESTORING_FAILED + 1])(struct round * round) = {
+        [RESTORING_COPYING] = step_copying,     [RESTORING_READY] = step_ready,
+        [RESTORING_STOPPING] = step_stopping,   [RESTORING_INSTALLING] = step_installing,
+        [RESTORING_PROMOTING] = step_promoting, [RESTORING_UNDOING] = step_undoing};
     struct backups *backups = self;
     struct round round = {.backups = backups,
                           .runner = &backups->restore,
                           .core = core,
-                          .memo = backups_memo(backups, core, RESTORE_MEMO)};
-    round.name = json_text_at(round.memo, "node");
+                          .state = backups_restore(backups, core)};
+    round.name = round.state.node;
     round.node = record_find(&core->record, round.name);
-    if (round.node == NO_NODE && !json_text_is(round.memo, "state", "undoing") &&
-        !json_text_is(round.memo, "state", "promoting")) {
-        give_up(&round, json_flag_at(round.memo, "is_replacing") ? "undoing" : "failed",
+    if (round.node == NO_NODE && round.state.step != RESTORING_UNDOING &&
+        round.state.step != RESTORING_PROMOTING) {
+        give_up(&round, round.state.is_replacing ? RESTORING_UNDOING : RESTORING_FAILED,
                 PROBLEM(.code = "restore_failed", .message = "the node was removed from the cluster"));
-        return;
-    }
-    for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
-        if (json_text_is(round.memo, "state", steps[i].state)) {
-            (void)FAILPOINT(PHRASE("restore.%s", steps[i].state));
-            steps[i].step(&round);
-            return;
-        }
+    } else if (steps[round.state.step] != NULL) {
+        (void)FAILPOINT(PHRASE("restore.%s", restore_step_names[round.state.step]));
+        steps[round.state.step](&round);
     }
 }
 

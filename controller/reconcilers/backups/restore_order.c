@@ -14,9 +14,10 @@ enum { ALIVE_WITHIN_MS = 5 * MINUTE_MS };
 static const struct problem no_restore = {.code = "nothing_to_do", .message = "no restore is in progress"};
 
 /* The node that is being given the restored data may be lost, or fail to start. */
-static bool is_stuck(const struct backups *backups, const struct core *core, const json_t *memo)
+static bool is_stuck(const struct backups *backups, const struct core *core,
+                     const struct restore_state *restore)
 {
-    return json_text_is(memo, "state", "installing") && backups->restore.failures > 0 &&
+    return restore->step == RESTORING_INSTALLING && backups->restore.failures > 0 &&
            runner_is_current(&backups->restore, core);
 }
 
@@ -51,19 +52,16 @@ static bool can_follow(const struct backups *backups, const struct core *core, u
 }
 
 /* The copy for a staging cluster gets WAL of its own, which no other copy can follow. */
-static json_t *list_followers(const struct backups *backups, const struct core *core)
+static void choose_followers(const struct backups *backups, const struct core *core,
+                             struct restore_state *restore)
 {
-    const json_t *words = backups->words;
-    json_t *names = json_array();
-    for (uint32_t i = 0;
-         i < core->n_slots && !json_flag_at(words, "beside") && !json_flag_at(words, "staging"); i++) {
+    for (uint32_t i = 0; i < core->n_slots && !restore->beside && !restore->staging; i++) {
         if (i != backups->chosen && can_follow(backups, core, i) &&
-            can_follow(backups, core, backups->chosen) &&
-            !(json_flag_at(words, "in_place") && i == core->record.primary)) {
-            (void)json_array_append_new(names, json_string(backups_node_name(core, i)));
+            can_follow(backups, core, backups->chosen) && !(restore->in_place && i == core->record.primary)) {
+            (void)text_format(restore->followers[restore->n_followers++], NAME_SIZE, "%s",
+                              backups_node_name(core, i));
         }
     }
-    return names;
 }
 
 /* Rather a standby: the copy costs disk and processors, and a restore that is given up then leaves the primary whole. */
@@ -108,7 +106,7 @@ static bool choose_node(struct backups *backups, const struct core *core)
 
 static bool check_restore(struct backups *backups, const struct core *core)
 {
-    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    struct restore_state restore = backups_restore(backups, core);
     const bool is_beside = json_flag_at(backups->words, "beside");
     if (json_object_get(backups->words, "target") == NULL) {
         runner_reply(&backups->order, ERR_INVALID, PROBLEM(.message = "target is required"));
@@ -123,8 +121,8 @@ static bool check_restore(struct backups *backups, const struct core *core)
                                                   : "in_place requires confirmed"));
         return false;
     }
-    if (json_flag_at(memo, "is_replacing") &&
-        (is_beside || !(record_is_restoring(&core->record) || is_stuck(backups, core, memo)))) {
+    if (restore.is_replacing &&
+        (is_beside || !(record_is_restoring(&core->record) || is_stuck(backups, core, &restore)))) {
         return refuse_late(backups, core);
     }
     if (!backups_name_repository(backups, core)) {
@@ -204,41 +202,44 @@ static void ask_for_plan(struct backups *backups, const struct core *core)
 static void store_restore(struct backups *backups, const struct core *core)
 {
     struct runner *runner = &backups->order;
-    const json_t *words = backups->words, *memo = backups_memo(backups, core, RESTORE_MEMO);
-    json_t *revised = backups_revise(memo, core), *plan = json_deep_copy(backups->found);
-    json_t *next = json_pack(
-        "{s:O, s:O, s:I, s:s, s:b, s:b, s:I, s:O, s:o}", "serial", json_object_get(revised, "serial"), "id",
-        json_object_get(revised, "serial"), "time_ms", (json_int_t)core->wall_ms, "node",
-        backups_node_name(core, backups->chosen), "beside", json_flag_at(words, "beside"), "confirmed",
-        json_flag_at(words, "confirmed") && !json_flag_at(words, "beside"), "epoch",
-        (json_int_t)core->record.epoch, "shown", json_object_get(plan, "shown"), "plan", plan);
-    (void)json_object_del(plan, "shown");
-    (void)json_object_set(next, "first_id", json_object_get(next, "id"));
-    (void)json_object_set_new(next, "followers", list_followers(backups, core));
-    json_decref(revised);
-    for (const char *const *key =
-             ARGUMENTS("operator", "repository", "source", "marked_ms", "in_place", "staging");
-         *key != NULL; key++) {
-        (void)json_object_set(next, *key, json_object_get(words, *key));
-    }
+    const json_t *words = backups->words;
+    const struct restore_state last = backups_restore(backups, core);
+    const uint64_t id = backups_next_serial(last.serial, core);
+    struct restore_state next = {.serial = last.serial,
+                                 .id = id,
+                                 .first_id = id,
+                                 .time_ms = core->wall_ms,
+                                 .beside = json_flag_at(words, "beside"),
+                                 .in_place = json_flag_at(words, "in_place"),
+                                 .staging = json_flag_at(words, "staging"),
+                                 .confirmed =
+                                     json_flag_at(words, "confirmed") && !json_flag_at(words, "beside"),
+                                 .repository = json_object_get(words, "repository"),
+                                 .source = json_object_get(words, "source"),
+                                 .shown = json_object_get(backups->found, "shown"),
+                                 .marked_ms = json_count_at(words, "marked_ms"),
+                                 .epoch = core->record.epoch};
+    (void)text_format(next.operator_name, sizeof next.operator_name, "%s", json_text_at(words, "operator"));
+    (void)text_format(next.node, sizeof next.node, "%s", backups_node_name(core, backups->chosen));
+    fields_read(&restore_plan_schema, backups->found, &next.plan);
+    choose_followers(backups, core, &next);
     runner->answer = json_pack(
-        "{s:O, s:s, s:s, s:s, s:I, s:I, s:s, s:b, s:b, s:b}", "id", json_object_get(next, "id"), "node",
-        json_text_at(next, "node"), "target", json_text_at(plan, "to"), "backup",
-        json_text_at(plan, "backup"), "timeline", (json_int_t)json_count_at(plan, "timeline"), "size_bytes",
-        (json_int_t)json_count_at(plan, "size_bytes"), "location",
-        json_text_at(json_object_get(next, "shown"), "location"), "is_foreign", is_foreign(backups, core),
-        "is_archive_behind", json_flag_at(words, "is_behind"), "dry_run", json_flag_at(words, "dry_run"));
-    (void)json_object_set_new(runner->answer, "followers", list_followers(backups, core));
+        "{s:I, s:s, s:s, s:s, s:I, s:I, s:s, s:b, s:b, s:b, s:[]}", "id", (json_int_t)id, "node", next.node,
+        "target", next.plan.to, "backup", next.plan.backup, "timeline", (json_int_t)next.plan.timeline,
+        "size_bytes", (json_int_t)next.plan.size_bytes, "location", json_text_at(next.shown, "location"),
+        "is_foreign", is_foreign(backups, core), "is_archive_behind", json_flag_at(words, "is_behind"),
+        "dry_run", json_flag_at(words, "dry_run"), "followers");
+    for (unsigned i = 0; i < next.n_followers; i++) {
+        (void)json_array_append_new(json_object_get(runner->answer, "followers"),
+                                    json_string(next.followers[i]));
+    }
     if (json_flag_at(words, "dry_run")) {
-        json_decref(next);
         runner_answer(runner);
-    } else if (json_flag_at(memo, "is_replacing") &&
-               json_count_at(memo, "serial") != json_count_at(words, "replaces")) {
-        json_decref(next);
+    } else if (last.is_replacing && last.serial != json_count_at(words, "replaces")) {
         (void)refuse_late(backups, core);
     } else {
         runner->stage = STORED;
-        restore_save(&runner->job, next, json_flag_at(words, "in_place") ? "stopping" : "copying");
+        restore_save(&runner->job, next, next.in_place ? RESTORING_STOPPING : RESTORING_COPYING);
     }
 }
 
@@ -250,8 +251,7 @@ void order_restore(struct backups *backups, const struct core *core)
     uint64_t lsn;
     switch (runner->stage) {
     case CHECK:
-        json_put_number(backups->words, "replaces",
-                        json_count_at(backups_memo(backups, core, RESTORE_MEMO), "serial"));
+        json_put_number(backups->words, "replaces", backups_restore(backups, core).serial);
         if (!check_restore(backups, core)) {
             return;
         }
@@ -301,48 +301,47 @@ void order_restore(struct backups *backups, const struct core *core)
 void order_confirm(struct backups *backups, const struct core *core)
 {
     struct runner *runner = &backups->order;
-    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    struct restore_state restore = backups_restore(backups, core);
     const char *id = json_text_at(backups->words, "id");
     if (runner->stage == STORED) {
         runner_answer(runner);
-    } else if (!json_flag_at(memo, "is_under_way")) {
+    } else if (!restore.is_under_way) {
         (void)runner_refuse(runner, PROBLEM(.code = "nothing_to_do",
                                             .message = "no restore of the cluster waits for confirmation",
                                             .hint = "Run \"pgregent restore --to\" without --beside."));
-    } else if (*id != '\0' && strtoull(id, NULL, 10) != json_count_at(memo, "first_id")) {
+    } else if (*id != '\0' && strtoull(id, NULL, 10) != restore.first_id) {
         (void)runner_refuse(runner, PROBLEM(.code = "state_changed",
                                             .message = "another restore has taken the place of that one"));
     } else {
         runner->answer = json_object();
         runner->stage = STORED;
-        if (json_flag_at(memo, "confirmed")) {
+        if (restore.confirmed) {
             runner_answer(runner);
             return;
         }
-        json_t *next = backups_revise(memo, core);
-        (void)json_object_set_new(next, "confirmed", json_true());
-        restore_save(&runner->job, next, json_text_at(memo, "state"));
+        restore.confirmed = true;
+        restore_save(&runner->job, restore, restore.step);
     }
 }
 
 void order_cancel(struct backups *backups, const struct core *core)
 {
     struct runner *runner = &backups->order;
-    const json_t *memo = backups_memo(backups, core, RESTORE_MEMO);
+    struct restore_state restore = backups_restore(backups, core);
     if (runner->stage == STORED) {
         runner_answer(runner);
-    } else if (memo == NULL || json_text_is(memo, "state", "finished")) {
+    } else if (restore.step == RESTORING_NONE || restore.step == RESTORING_FINISHED) {
         (void)runner_refuse(runner, no_restore);
-    } else if (json_flag_at(memo, "is_replacing") &&
-               (!(is_stuck(backups, core, memo) || json_text_is(memo, "state", "copying")) ||
+    } else if (restore.is_replacing &&
+               (!(is_stuck(backups, core, &restore) || restore.step == RESTORING_COPYING) ||
                 record_is_unsettled(&core->record) ||
-                record_find(&core->record, json_text_at(memo, "node")) == core->record.primary)) {
+                record_find(&core->record, restore.node) == core->record.primary)) {
         (void)refuse_late(backups, core);
     } else {
         runner->stage = STORED;
         runner->answer = json_object();
-        if (json_flag_at(memo, "is_replacing")) {
-            restore_save(&runner->job, backups_revise(memo, core), "undoing");
+        if (restore.is_replacing) {
+            restore_save(&runner->job, restore, RESTORING_UNDOING);
         } else {
             job_save(&runner->job, RESTORE_MEMO, json_null());
         }
@@ -353,7 +352,7 @@ void order_release(struct backups *backups, const struct core *core)
 {
     struct runner *runner = &backups->order;
     if (runner->stage == CHECK) {
-        if (json_flag_at(backups_memo(backups, core, RESTORE_MEMO), "is_replacing")) {
+        if (backups_restore(backups, core).is_replacing) {
             (void)refuse_late(backups, core);
             return;
         }

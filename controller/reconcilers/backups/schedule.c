@@ -277,8 +277,8 @@ static void start(struct lane *lane, const struct core *core, const json_t *memo
 /* A test restore would take the room and the time that an operator's restore needs. */
 static bool is_proof_in_the_way(const struct backups *backups, const struct core *core)
 {
-    const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
-    return json_text_is(restore, "state", "copying") || json_flag_at(restore, "is_under_way");
+    const struct restore_state restore = backups_restore(backups, core);
+    return restore.step == RESTORING_COPYING || restore.is_under_way;
 }
 
 /* Such a task is dropped, and is due again. */

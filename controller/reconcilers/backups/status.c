@@ -348,20 +348,19 @@ static const json_t *find_newest_kept(const struct core *core, const json_t *kep
     return newest;
 }
 
-static void report_state(const struct core *core, const json_t *memo, const char *waits_for,
+static void report_state(const struct core *core, const struct restore_state *restore, const char *waits_for,
                          struct reconciler_report *report)
 {
-    const char *target = json_text_at(json_object_get(memo, "plan"), "to"),
-               *node = json_text_at(memo, "node"), *cluster = core->cluster;
-    const bool awaits = json_text_is(memo, "state", "ready") && !json_flag_at(memo, "confirmed");
-    const struct problem failure = problem_decode(json_object_get(memo, "problem"));
-    if (json_text_is(memo, "state", "failed")) {
+    const char *target = restore->plan.to, *node = restore->node, *cluster = core->cluster;
+    const bool awaits = restore->step == RESTORING_READY && !restore->confirmed;
+    const struct problem failure = problem_decode(restore->problem);
+    if (restore->step == RESTORING_FAILED) {
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,
             PROBLEM(.code = "restore_failed", .message = PHRASE("the restore to %s failed", target),
                     .detail = failure.message,
                     .hint = PHRASE("To dismiss this, run \"pgregent restore %s --cancel\".", cluster)));
-    } else if (json_flag_at(memo, "beside")) {
+    } else if (restore->beside) {
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,
             PROBLEM(.code = "restore_beside", .subject = node,
@@ -369,7 +368,7 @@ static void report_state(const struct core *core, const json_t *memo, const char
                                       awaits ? "has" : "is making", target),
                     .detail = waits_for,
                     .hint = PHRASE("To remove it, run \"pgregent restore %s --cancel\".", cluster)));
-    } else if (json_flag_at(memo, "is_under_way")) {
+    } else if (restore->is_under_way) {
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,
             PROBLEM(.code = "restore_running",
@@ -386,37 +385,34 @@ static void report_state(const struct core *core, const json_t *memo, const char
     }
 }
 
-static json_t *show_restore(const struct backups *backups, const struct core *core, const json_t *memo,
-                            const char *waits_for)
+static json_t *show_restore(const struct backups *backups, const struct core *core,
+                            const struct restore_state *restore, const char *waits_for)
 {
-    const json_t *plan = json_object_get(memo, "plan");
     const json_t *task =
-        backups_find_task(backups, core, record_find(&core->record, json_text_at(memo, "node")), SLOT_COPY,
-                          json_count_at(memo, "id"));
-    const bool is_copying = json_text_is(memo, "state", "copying");
-    const json_t *server = json_text_is(memo, "state", "ready") && json_text_is(task, "state", "done")
+        backups_find_task(backups, core, record_find(&core->record, restore->node), SLOT_COPY, restore->id);
+    const json_t *copying = restore->step == RESTORING_COPYING ? task : NULL;
+    const json_t *server = restore->step == RESTORING_READY && json_text_is(task, "state", "done")
                                ? json_object_get(task, "result")
                                : NULL;
     return json_pack(
-        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:b, s:b, s:o, s:o}",
-        "id", show_member(memo, "first_id"), "state", show_member(memo, "state"), "operator",
-        show_member(memo, "operator"), "time", show_time(json_time_at(memo, "time_ms")), "node",
-        show_member(memo, "node"), "target", show_member(plan, "to"), "backup", show_member(plan, "backup"),
-        "beside", json_flag_at(memo, "beside"), "confirmed", json_flag_at(memo, "confirmed"), "phase",
-        show_member(is_copying ? task : NULL, "phase"), "percent",
-        show_member(is_copying ? task : NULL, "percent"), "waits_for", fields_encode_optional(waits_for),
-        "last_commit", show_member(json_object_get(memo, "copy"), "last_commit"), "socket_dir",
-        show_member(server, "socket_dir"), "port", show_member(server, "port"), "former_timeline",
-        show_member(memo, "former_timeline"), "problem", show_member(memo, "problem"), "in_place",
-        json_flag_at(memo, "in_place"), "staging", json_flag_at(memo, "staging"), "dropped_databases",
-        show_member(json_object_get(memo, "copy"), "dropped_databases"), "prepared_transactions",
-        show_member(json_object_get(memo, "copy"), "prepared_transactions"));
+        "{s:I, s:s, s:o, s:o, s:s, s:s, s:s, s:b, s:b, s:o, s:o, s:o, s:o?, s:o, s:o, s:o?, s:o?, s:b, s:b, s:o?, s:o?}",
+        "id", (json_int_t)restore->first_id, "state", restore_step_names[restore->step], "operator",
+        fields_encode_optional(restore->operator_name), "time", show_time(restore->time_ms), "node",
+        restore->node, "target", restore->plan.to, "backup", restore->plan.backup, "beside", restore->beside,
+        "confirmed", restore->confirmed, "phase", show_member(copying, "phase"), "percent",
+        show_member(copying, "percent"), "waits_for", fields_encode_optional(waits_for), "last_commit",
+        json_deep_copy(restore->copy.last_commit), "socket_dir", show_member(server, "socket_dir"), "port",
+        show_member(server, "port"), "former_timeline",
+        restore->former_timeline != 0 ? json_integer(restore->former_timeline) : NULL, "problem",
+        json_deep_copy(restore->problem), "in_place", restore->in_place, "staging", restore->staging,
+        "dropped_databases", json_deep_copy(restore->copy.dropped_databases), "prepared_transactions",
+        json_deep_copy(restore->copy.prepared_transactions));
 }
 
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)
 {
-    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO),
-                 *restore = backups_memo(backups, core, RESTORE_MEMO);
+    const json_t *policy = backups_memo(backups, core, BACKUPS_MEMO);
+    const struct restore_state restore = backups_restore(backups, core);
     json_t *kept = backups_show_kept(backups, core);
     if (policy != NULL) {
         report_policy(backups, core, policy, report);
@@ -433,14 +429,14 @@ void backups_report(const struct backups *backups, const struct core *core, stru
                                    core->cluster)));
         report_gauge(report, "pgregent_backup_stale", STALE_HELP, NULL, 1);
     }
-    if (restore != NULL) {
-        report_state(core, restore, runner_waits_for(&backups->restore, core), report);
+    if (restore.step != RESTORING_NONE) {
+        report_state(core, &restore, runner_waits_for(&backups->restore, core), report);
     }
     report_member(report, "restore",
-                  restore == NULL
+                  restore.step == RESTORING_NONE
                       ? json_null()
-                      : show_restore(backups, core, restore, runner_waits_for(&backups->restore, core)));
-    if (json_array_size(kept) > 0 && !json_flag_at(restore, "is_replacing")) {
+                      : show_restore(backups, core, &restore, runner_waits_for(&backups->restore, core)));
+    if (json_array_size(kept) > 0 && !restore.is_replacing) {
         const json_t *newest = find_newest_kept(core, kept);
         problem_list_add(
             report->problems, REPORT_NOTICE, NULL,

@@ -33,9 +33,9 @@ static json_t *note(const struct backups *backups, const struct core *core, cons
 {
     const struct record *record = &core->record;
     const struct timeline *timeline = record_timeline(record, record->timeline);
-    const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
-    const bool is_restored = json_count_at(memo, "restored") == json_count_at(restore, "id") &&
-                             json_count_at(json_object_get(restore, "copy"), "timeline") == record->timeline;
+    const struct restore_state restore = backups_restore(backups, core);
+    const bool is_restored =
+        json_count_at(memo, "restored") == restore.id && restore.copy.timeline == record->timeline;
     struct promotion promotion = {.timeline = record->timeline,
                                   .kind = PROMOTION_FOUND,
                                   .from_ms = core->wall_ms,
@@ -45,17 +45,15 @@ static json_t *note(const struct backups *backups, const struct core *core, cons
     char name[PROMOTION_NAME_SIZE];
     json_t *next = backups_revise(memo, core);
     if (last->timeline != 0 || is_restored) {
-        find_cause(
-            record,
-            (uint32_t)(is_restored ? json_count_at(restore, "epoch") : json_count_at(memo, "timeline_epoch")),
-            &promotion);
+        find_cause(record, (uint32_t)(is_restored ? restore.epoch : json_count_at(memo, "timeline_epoch")),
+                   &promotion);
     }
     if (is_restored) {
-        promotion.previous = (uint32_t)json_count_at(restore, "former_timeline");
-        promotion.previous_end = json_count_at(restore, "former_end");
+        promotion.previous = restore.former_timeline;
+        promotion.previous_end = restore.former_end;
     }
     if (is_restored && promotion.previous == 0) { /* These hosts have taken the place of others. */
-        promotion.previous = (uint32_t)json_count_at(json_object_get(restore, "plan"), "present");
+        promotion.previous = restore.plan.present;
     }
     if (last->timeline == 0) {
         (void)json_object_set_new(next, "timelines", json_array());
@@ -126,8 +124,8 @@ static void step(void *self, const struct core *core)
 {
     struct backups *backups = self;
     struct runner *runner = &backups->timelines;
-    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
-                 *restore = backups_memo(backups, core, RESTORE_MEMO);
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
+    const struct restore_state restore = backups_restore(backups, core);
     const struct promotion last = find_last(core, memo);
     const uint64_t hash = text_hash(text_hash(0, json_text_at(memo, "repository")),
                                     promotion_format(&last, (char[PROMOTION_NAME_SIZE]){0}));
@@ -139,8 +137,7 @@ static void step(void *self, const struct core *core)
         schedule_want(next, "survey");
         job_save(&runner->job, BACKUPS_MEMO, next);
     } else if (record_is_unsettled(&core->record) || core->record.timeline == 0 ||
-               (json_flag_at(restore, "is_replacing") &&
-                json_count_at(memo, "restored") != json_count_at(restore, "id"))) {
+               (restore.is_replacing && json_count_at(memo, "restored") != restore.id)) {
         runner_retry_after(runner, IDLE_MS);
     } else if (!timelines_are_noted(core, memo)) {
         job_save(&runner->job, BACKUPS_MEMO, note(backups, core, memo, &last));

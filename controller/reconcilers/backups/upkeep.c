@@ -14,17 +14,17 @@ enum { CLEAR, USE, SALVAGE };
 static bool keeps_copy(const struct backups *backups, const struct core *core, uint32_t node,
                        const json_t *task)
 {
-    const json_t *restore = backups_memo(backups, core, RESTORE_MEMO);
-    const bool is_follower = (followers_find(core, restore) & NODE_BIT(node)) != 0,
-               is_same = json_count_at(restore, "id") == json_count_at(task, "id");
-    if (json_text_is(restore, "state", "copying") || json_text_is(restore, "state", "ready")) {
-        return is_follower || json_text_is(restore, "node", backups_node_name(core, node));
+    const struct restore_state restore = backups_restore(backups, core);
+    const bool is_follower = (followers_find(core, &restore) & NODE_BIT(node)) != 0,
+               is_same = restore.id == json_count_at(task, "id");
+    if (restore.step == RESTORING_COPYING || restore.step == RESTORING_READY) {
+        return is_follower || strcmp(restore.node, backups_node_name(core, node)) == 0;
     }
-    if (json_text_is(restore, "state", "finished")) {
+    if (restore.step == RESTORING_FINISHED) {
         return is_same && followers_is_prepared(task) && core->record.nodes[node].restored_epoch != 0;
     }
-    return is_same && !json_text_is(restore, "state", "failed") &&
-           (!is_follower || followers_is_prepared(task) || json_text_is(restore, "state", "stopping"));
+    return is_same && restore.step != RESTORING_FAILED &&
+           (!is_follower || followers_is_prepared(task) || restore.step == RESTORING_STOPPING);
 }
 
 static bool is_stored(const struct backups *backups, const struct core *core, uint32_t node, const char *slot,
@@ -43,18 +43,18 @@ static bool is_stored(const struct backups *backups, const struct core *core, ui
 static bool look_after_kept(struct backups *backups, const struct core *core, uint32_t node,
                             const json_t *said)
 {
-    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
-                 *restore = backups_memo(backups, core, RESTORE_MEMO);
-    const uint64_t epoch = json_count_at(restore, "epoch") + 1;
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
+    const struct restore_state restore = backups_restore(backups, core);
+    const uint64_t epoch = restore.epoch + 1;
     uint64_t hash = 0;
     bool is_in_the_way = false;
     JSON_EACH (path, json_object_get(said, "kept")) {
         const char *text = json_is_string(path) ? json_string_value(path) : "";
         hash = text_hash(hash, text);
-        is_in_the_way |= json_flag_at(restore, "in_place") && json_text_is(restore, "state", "finished") &&
+        is_in_the_way |= restore.in_place && restore.step == RESTORING_FINISHED &&
                          ends_with(text, PHRASE("-%" PRIu64, epoch));
     }
-    if (json_flag_at(restore, "is_replacing") || !agent_is_current(said)) {
+    if (restore.is_replacing || !agent_is_current(said)) {
         return false;
     }
     if (hash != 0 && hash != backups->nodes[node].salvaged && memo != NULL &&
@@ -97,7 +97,7 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
     if (said == NULL || memo == NULL ||
         (json_text_is(said, "repository", json_text_at(memo, "repository")) &&
          !json_flag_at(said, "is_outdated")) ||
-        json_flag_at(backups_memo(backups, core, RESTORE_MEMO), "is_replacing")) {
+        backups_restore(backups, core).is_replacing) {
         backups->nodes[node].problem.message[0] = '\0';
         return look_after_kept(backups, core, node, said);
     }

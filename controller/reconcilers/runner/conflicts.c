@@ -8,6 +8,7 @@
 #include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/phase.h"
+#include "controller/reconcilers/restore_state.h"
 
 enum obstacle {
     NO_MORE,
@@ -69,6 +70,7 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
     const struct record *record = &core->record;
     const char *cluster = core->cluster, *failure;
     const json_t *memo;
+    struct restore_state restore;
     switch (obstacle) {
     case NO_MORE: return false;
     case BELOW_FORMAT_2:
@@ -122,11 +124,10 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
                                       cluster));
     case RESTORE:
     case REPLACEMENT:
-        memo = host->memo(host->data, cluster, RESTORE_MEMO);
-        return json_is_true(json_object_get(memo, obstacle == RESTORE ? "is_under_way" : "is_replacing")) &&
+        restore = restore_state_read(host->memo(host->data, cluster, RESTORE_MEMO));
+        return (obstacle == RESTORE ? restore.is_under_way : restore.is_replacing) &&
                because(.code = "restore_running",
-                       .message = json_text_is(memo, "state", "ready") &&
-                                          !json_is_true(json_object_get(memo, "confirmed"))
+                       .message = restore.step == RESTORING_READY && !restore.confirmed
                                       ? "a restore of the cluster waits for confirmation"
                                       : "a restore of the cluster is in progress",
                        .hint = PHRASE(
