@@ -13,7 +13,7 @@
 enum { COMMAND_ARGUMENTS_MAX = 32, TAGS_MAX = 16, TAG_SIZE = 128 };
 
 #define AGENT_CONFIG_FILE   "/etc/pgregent/agent.yaml"
-#define CLUSTER_MEMORY_FILE "cluster.json" /* In state_dir: what routing_save() returns. */
+#define CLUSTER_MEMORY_FILE "cluster.json" /* In state_dir: see routing/memory.h. */
 
 enum on_low_space { ON_LOW_SPACE_REFUSE, ON_LOW_SPACE_DISCARD };
 enum agent_log_format { AGENT_LOG_TEXT, AGENT_LOG_JSON };

@@ -1,12 +1,12 @@
 agent_sources = files('activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c',
   'postmaster.c', 'local_pooler.c', 'settings.c', 'trial.c')
 foreach directory : ['backup', 'barrier', 'configure', 'data', 'discarded', 'health', 'pooler', 'process', 'repair',
-    'repository', 'server', 'supervisor', 'wal', 'worker']
+    'repository', 'routing', 'server', 'supervisor', 'wal', 'worker']
   subdir(directory)
 endforeach
 
 agent_needs = [admission_dep, cluster_dep, declaration_dep, hooks_dep, keys_dep, pg_dep, policy_dep,
-  repository_dep, server_files_dep, vip_dep]
+  repository_dep, routing_dep, server_files_dep, vip_dep]
 agent_library = static_library('agent', agent_sources,
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)
 agent_dep = declare_dependency(link_with: agent_library, dependencies: agent_needs)

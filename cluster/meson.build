@@ -5,6 +5,8 @@ cluster_dep = declare_dependency(link_with: cluster, include_directories: root)
 # Apart, because they allocate.
 declaration = static_library('declaration', 'declaration.c', 'hba_fields.c', 'permission.c', dependencies: base_dep)
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)
+agent_messages = static_library('agent_messages', 'agent_messages.c', dependencies: base_dep)
+agent_messages_dep = declare_dependency(link_with: agent_messages, dependencies: base_dep)
 admission = static_library('admission', 'admission.c', dependencies: net_dep)
 admission_dep = declare_dependency(link_with: admission, dependencies: net_dep)
 policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settings.c', 'pooled_rules.c',

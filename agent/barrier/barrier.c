@@ -19,14 +19,16 @@
 enum {
     AGENTS_MAX = 16, /* A host may run several servers. */
     SWEEP_EVERY_MS = 250,
-    DELAY_MAX_MS = 7500, /* The agent ends a delay sooner, unless it hangs. */
+    SILENT_EVERY_MS = 4000,
 };
 
 /* The connection of an agent. */
 struct post {
-    int fd, table; /* -1: none. */
+    int fd; /* -1: none. */
+    struct table table;
     struct barrier_order order;
-    uint64_t ordered_ms;
+    int error; /* Of that order. */
+    uint64_t ordered_ms, looked_ms;
     bool has_complained;
 };
 
@@ -39,9 +41,9 @@ static void complain(const char *what, int error)
 
 static void lift(struct post *post)
 {
-    table_remove(post->table);
+    table_remove(&post->table);
     (void)close(post->fd);
-    *post = (struct post){.fd = -1, .table = -1};
+    *post = (struct post){.fd = -1};
 }
 
 static void reset_silent(const struct barrier_order *order)
@@ -54,43 +56,74 @@ static void reset_silent(const struct barrier_order *order)
     }
 }
 
-/* False: the agent has hung up, or sent no order that lasts. */
-static bool take_order(struct post *post)
+static int replace_table(struct post *post)
 {
-    struct barrier_order *order = &post->order;
-    struct listeners listeners = {0};
-    if (recv(post->fd, order, sizeof *order, MSG_TRUNC) != sizeof *order ||
-        order->n_hosts > BARRIER_HOSTS_MAX || order->role[sizeof order->role - 1] != '\0') {
-        return false;
+    const struct barrier_order *order = &post->order;
+    struct listeners server = {0}, pooler = {0};
+    struct table former = post->table;
+    int error = 0;
+    post->table = (struct table){0};
+    if (order->rules.action != BARRIER_ADMIT || order->rules.has_lease) {
+        error = sockets_add_listeners(order->postmaster, &server);
+        error = error != 0 ? error : sockets_add_listeners(order->pooler, &pooler);
+        error = error != 0 ? error : table_create(order, &server, &pooler, &post->table);
     }
-    if (order->only_silent) {
-        reset_silent(order);
-    }
-    if (order->only_silent || !process_is_postgres(order->postmaster)) {
-        return false;
-    }
-    post->ordered_ms = clock_now_ms();
-    int former = post->table;
-    post->table = -1;
-    int error = sockets_add_listeners(order->postmaster, &listeners);
-    error = error != 0 || order->pooler == 0 ? error : sockets_add_listeners(order->pooler, &listeners);
-    error = error != 0 ? error : table_create(order, &listeners, &post->table);
-    table_remove(former);
+    table_remove(&former);
     if (error != 0) {
         complain("refuse connections", error);
     }
-    return send(post->fd, &error, sizeof error, MSG_NOSIGNAL) == sizeof error;
+    return error;
 }
 
-/* Again and again: a login may have been under way, and the cluster's own hosts can open new sessions. */
+static bool is_same(const struct barrier_order *a, const struct barrier_order *b)
+{
+    return a->rules.action == b->rules.action && a->rules.is_final == b->rules.is_final &&
+           a->rules.has_lease == b->rules.has_lease && a->postmaster == b->postmaster &&
+           a->pooler == b->pooler && a->n_hosts == b->n_hosts &&
+           memcmp(a->hosts, b->hosts, sizeof a->hosts) == 0;
+}
+
+/* False: the agent has hung up, or sent no order. */
+static bool take_order(struct post *post)
+{
+    struct barrier_order order;
+    if (recv(post->fd, &order, sizeof order, MSG_TRUNC) != sizeof order ||
+        order.n_hosts > BARRIER_HOSTS_MAX || order.role[sizeof order.role - 1] != '\0') {
+        return false;
+    }
+    order.postmaster = process_is_postgres(order.postmaster) ? order.postmaster : 0;
+    const bool is_new = !is_same(&order, &post->order);
+    post->order = order;
+    post->ordered_ms = clock_now_ms();
+    post->error = is_new ? replace_table(post) : post->error;
+    (void)table_renew(&post->table, LEASE_OF_ORDER);
+    const struct barrier_answer answer = {.error = post->error,
+                                          .is_closed = post->error == 0 && order.postmaster != 0 &&
+                                                       order.rules.action >= BARRIER_REFUSE};
+    return send(post->fd, &answer, sizeof answer, MSG_NOSIGNAL) == sizeof answer;
+}
+
+static bool resets(const struct post *post)
+{
+    const struct barrier_rules *rules = &post->order.rules;
+    return rules->action == BARRIER_RESET && post->order.postmaster != 0 &&
+           (rules->is_final || clock_now_ms() - post->ordered_ms < LEASE_MS);
+}
+
 static void sweep(struct post *post)
 {
-    if (!process_is_postgres(post->order.postmaster) ||
-        (post->order.only_delays && clock_now_ms() - post->ordered_ms > DELAY_MAX_MS)) {
+    /* A lease that cannot be renewed must not run out. The agent then gives its order again. */
+    if ((post->order.postmaster != 0 && !process_is_postgres(post->order.postmaster)) ||
+        table_renew(&post->table, LEASE_OF_HOST) != 0) {
         lift(post);
         return;
     }
-    int error = post->order.only_delays ? 0 : sockets_reset_clients(post->order.postmaster, post->order.role);
+    if (clock_now_ms() - post->looked_ms >= SILENT_EVERY_MS) {
+        post->looked_ms = clock_now_ms();
+        reset_silent(&post->order);
+    }
+    /* Again and again: a login may have been under way, and the cluster's own hosts can open new sessions. */
+    int error = resets(post) ? sockets_reset_clients(post->order.postmaster, post->order.role) : 0;
     if (error != 0 && !post->has_complained) {
         complain("reset the connections of clients", error);
         post->has_complained = true;
@@ -100,11 +133,12 @@ static void sweep(struct post *post)
 /* This also makes the kernel load its modules while the disk works. No server listens on port 0. */
 static void rehearse(void)
 {
+    const struct barrier_order order = {.rules = {.action = BARRIER_REFUSE, .has_lease = true}};
     struct listeners none = {0};
-    int table = -1, error = sockets_add_listeners(getpid(), &none);
-    error =
-        error != 0 ? error : table_create(&(struct barrier_order){0}, &(struct listeners){.n = 1}, &table);
-    table_remove(table);
+    struct table table = {0};
+    int error = sockets_add_listeners(getpid(), &none);
+    error = error != 0 ? error : table_create(&order, &(struct listeners){.n = 1}, &none, &table);
+    table_remove(&table);
     if (error != 0) {
         complain("refuse connections, which takes CAP_NET_ADMIN and Linux 5.13 with nf_tables", error);
     }
@@ -114,18 +148,18 @@ static void serve(int listener, struct post posts[AGENTS_MAX])
 {
     struct pollfd fds[AGENTS_MAX + 1];
     struct post *vacant = NULL;
-    int timeout_ms = -1;
+    int timeout_ms = RENEW_EVERY_MS;
     for (unsigned i = 0; i < AGENTS_MAX; i++) {
         fds[i] = (struct pollfd){.fd = posts[i].fd, .events = POLLIN};
         vacant = posts[i].fd < 0 ? &posts[i] : vacant;
-        timeout_ms = posts[i].fd < 0 ? timeout_ms : SWEEP_EVERY_MS;
+        timeout_ms = posts[i].order.rules.action >= BARRIER_REFUSE ? SWEEP_EVERY_MS : timeout_ms;
     }
     fds[AGENTS_MAX] = (struct pollfd){.fd = vacant != NULL ? listener : -1, .events = POLLIN};
     (void)poll(fds, AGENTS_MAX + 1, timeout_ms);
     for (unsigned i = 0; i < AGENTS_MAX; i++) {
         if (fds[i].revents != 0 && !take_order(&posts[i])) {
             lift(&posts[i]);
-        } else if (posts[i].order.postmaster != 0) {
+        } else if (posts[i].ordered_ms != 0) {
             sweep(&posts[i]);
         }
     }
@@ -145,7 +179,7 @@ int barrier_main(void)
         return EXIT_FAILURE;
     }
     for (unsigned i = 0; i < AGENTS_MAX; i++) {
-        posts[i].fd = posts[i].table = -1;
+        posts[i].fd = -1;
     }
     rehearse();
     for (;;) {

@@ -1,4 +1,4 @@
-/* Keeps clients away from a primary that cannot serve them, for as long as the agent asks (process/direct.c).
+/* Keeps clients away from a server that cannot serve them, as the agent orders (process/direct.c).
  *
  * The server itself cannot do that. Its disk may be full, and a backend that waits for a hung disk takes no signal.
  * Terminating a backend that waits for a standby would also show its commit to other sessions. So the kernel refuses new
@@ -9,12 +9,14 @@
  * it to processes of its own user.
  *
  * An order lasts until its connection, the postmaster or the barrier ends. Nothing is stored, so nothing can be left
- * behind. */
+ * behind. The kernel itself keeps the time of an order that lapses, and of the host's lease (table.h). */
 #ifndef BARRIER_BARRIER_H
 #define BARRIER_BARRIER_H
 
 #include <stdint.h>
 #include <sys/types.h>
+
+#include "agent/routing/decision.h"
 
 #define BARRIER_SOCKET "/run/pgregent-barrier/socket"
 /* Its last failure, as a sentence. systemd removes the directory when the barrier ends. */
@@ -27,18 +29,20 @@ struct barrier_address {
     uint8_t bytes[16]; /* IPv4 has four, and then zeroes. */
 };
 
-/* One packet, which replaces the connection's earlier order. The answer is an int: 0 or an errno. */
+/* One packet, which replaces the connection's earlier order. Under every order, the clients of both processes whose hosts
+ * are silent are reset: the transaction of a dead client keeps its locks, and makes every switchover roll back. */
 struct barrier_order {
-    pid_t postmaster;
-    /* New connections get no answer, so that the client's kernel tries again, and open ones stay. */
-    uint8_t only_delays;
-    /* The clients of both processes whose hosts are silent are reset, once. This ends the connection without an answer. */
-    uint8_t only_silent;
-    pid_t pooler;  /* Its new connections are treated like the server's. 0: none. */
-    char role[64]; /* The controllers'. */
+    struct barrier_rules rules;
+    pid_t postmaster, pooler; /* 0: none. */
+    char role[64];            /* The controllers'. */
     /* The cluster's own hosts, which may still connect. */
     unsigned n_hosts;
     struct barrier_address hosts[BARRIER_HOSTS_MAX];
+};
+
+struct barrier_answer {
+    int error; /* 0 or an errno. */
+    bool is_closed;
 };
 
 /* Returns only if it cannot start, with an exit code. */

@@ -64,7 +64,7 @@ static void note_listener(struct nlmsghdr *item, void *data)
 
 int sockets_add_listeners(pid_t owner, struct listeners *listeners)
 {
-    return visit_sockets(TCP_LISTEN, note_listener, &(struct search){owner, listeners});
+    return owner == 0 ? 0 : visit_sockets(TCP_LISTEN, note_listener, &(struct search){owner, listeners});
 }
 
 /* --- Clients */

@@ -1,4 +1,4 @@
-/* Collects the evidence for routing.h: samples the server every second and before each answer, exchanges reports
+/* Collects the evidence for decision.h: samples the server every second and before each answer, exchanges reports
  * with the other agents, and keeps what has to survive a restart. */
 #include "agent/health/health.h"
 
@@ -11,43 +11,33 @@
 #include "agent/health/peers.h"
 #include "agent/health/sampler.h"
 #include "agent/health/storage.h"
+#include "agent/routing/memory.h"
 #include "base/clock.h"
 #include "cluster/storage_report.h"
 
-enum {
-    SAMPLE_KEPT_MS = 100, /* However many checks arrive, the server gets at most ten queries a second. */
-    DRAIN_MS = 500,
-};
+enum { SAMPLE_KEPT_MS = 100 }; /* However many checks arrive, the server gets at most ten queries a second. */
 
 static struct {
     struct agent *agent;
     struct routing routing;
     struct sampler sampler;
-    json_t *saved, *shared;
+    const struct decision *(*decide_now)(void);
+    json_t *saved, *pools;
+    bool is_lookup_unused;
+    struct vip_standing vip;
     struct {
         uv_work_t work;
         char path[PATH_MAX];
         char *text; /* Not NULL while it is being written. */
         int error;
     } saving;
-    uint64_t ticked_ms, sampled_ms, deaf_until_ms, awake_ms;
+    uint64_t sampled_ms;
     bool is_watching, is_report_due, was_primary;
 } health;
 
 static bool serves_checks(void)
 {
     return *health.agent->config.health_listen != '\0';
-}
-
-/* After the process or its host was paused, the sockets hold messages from before, which would pass for new. */
-static bool is_deaf(void)
-{
-    uint64_t now = clock_now_ms();
-    if (now - health.ticked_ms > AGENT_TICK_MS + EVIDENCE_MS) {
-        health.ticked_ms = health.awake_ms = now;
-        health.deaf_until_ms = now + DRAIN_MS;
-    }
-    return now < health.deaf_until_ms;
 }
 
 static void save(void);
@@ -78,7 +68,9 @@ static void save(void)
     if (health.saving.text != NULL) {
         return;
     }
-    json_t *state = routing_save(&health.routing);
+    struct cluster_memory memory;
+    routing_save(&health.routing, &memory);
+    json_t *state = fields_encode(&cluster_memory_schema, &memory);
     health.saving.text = json_equal(state, health.saved) ? NULL : json_dumps(state, JSON_COMPACT);
     if (health.saving.text != NULL) {
         (void)text_format(health.saving.path, PATH_MAX, "%s/" CLUSTER_MEMORY_FILE,
@@ -89,12 +81,21 @@ static void save(void)
     health.saved = state;
 }
 
-static void tell_peers(uint64_t now)
+void health_tell_peers(void)
 {
-    json_t *report = routing_describe(&health.routing, now);
-    (void)json_object_update(report, health.shared);
-    peers_tell(report);
-    json_decref(report);
+    struct peer_report report;
+    routing_describe(&health.routing, &report, clock_now_ms());
+    report.vip = health.vip;
+    report.pools = health.pools;
+    report.is_lookup_unused = health.is_lookup_unused;
+    peers_tell(&report);
+}
+
+static void answer_checks(void)
+{
+    if (serves_checks()) {
+        health_server_answer(&health.decide_now()->checks, &health.routing);
+    }
 }
 
 static void on_sample(void)
@@ -105,13 +106,13 @@ static void on_sample(void)
         routing_note_takeover(&health.routing);
         save();
     }
-    health_server_answer(&health.routing);
+    answer_checks();
     if (is_primary != health.was_primary && serves_checks()) {
         log_info("health.role", "primary=%s epoch=%u msg=\"/primary now answers %d\"",
                  is_primary ? "yes" : "no", health.routing.local.epoch, is_primary ? 200 : 503);
     }
     if (health.is_report_due || is_primary != health.was_primary) {
-        tell_peers(now);
+        health_tell_peers();
     }
     health.is_report_due = false;
     health.was_primary = is_primary;
@@ -120,15 +121,15 @@ static void on_sample(void)
 static void on_request(void)
 {
     if (clock_now_ms() - health.sampled_ms < SAMPLE_KEPT_MS) {
-        health_server_answer(&health.routing);
+        answer_checks();
     } else {
         sampler_ask(&health.sampler);
     }
 }
 
-bool health_hear_peer(const char *name, const json_t *report)
+bool health_hear_peer(const char *name, const struct peer_report *report)
 {
-    if (is_deaf()) {
+    if (routing_is_deaf(&health.routing, clock_now_ms())) {
         return false;
     }
     uint32_t epoch = health.routing.primary_epoch;
@@ -139,37 +140,36 @@ bool health_hear_peer(const char *name, const json_t *report)
     return true;
 }
 
-bool health_hear_controller(const json_t *view)
+bool health_hear_leader(const struct leader_orders *orders)
 {
-    const bool is_current = !is_deaf();
+    const bool is_current = !routing_is_deaf(&health.routing, clock_now_ms());
+    if (orders->has_nodes) { /* They are sent only once, and do not age. */
+        routing_set_nodes(&health.routing, orders->nodes, orders->n_nodes);
+    }
     if (is_current) {
-        routing_hear_controller(&health.routing, view, clock_now_ms());
-    } else {
-        /* The nodes' addresses are sent only once, and do not age. */
-        json_t *peers = json_pack("{s:O*}", "peers", json_object_get(view, "peers"));
-        routing_hear_controller(&health.routing, peers, clock_now_ms());
-        json_decref(peers);
+        routing_hear_leader(&health.routing, orders, clock_now_ms());
     }
     save();
     return is_current;
 }
 
-void health_share(const char *key, json_t *value)
+void health_share_pools(json_t *pools)
 {
-    (void)json_object_set(health.shared, key, value);
+    json_decref(health.pools);
+    health.pools = json_incref(pools);
+}
+
+void health_share_lookup(bool is_unused)
+{
+    health.is_lookup_unused = is_unused;
 }
 
 void health_share_vip(struct vip_standing standing)
 {
-    if (memcmp(&standing, &health.routing.vip, sizeof standing) != 0) {
-        health.routing.vip = standing;
-        tell_peers(clock_now_ms());
+    if (memcmp(&standing, &health.vip, sizeof standing) != 0) {
+        health.vip = standing;
+        health_tell_peers();
     }
-}
-
-void health_tell_peers(void)
-{
-    tell_peers(clock_now_ms());
 }
 
 void health_take_sample(void)
@@ -177,25 +177,15 @@ void health_take_sample(void)
     sampler_ask(&health.sampler);
 }
 
-void health_follow_recovery(void)
+void health_test_logins(bool tests)
 {
-    const struct routing *routing = &health.routing;
-    bool is_named = strcmp(routing->primary, health.agent->config.node) == 0;
-    if (routing_is_fresh(routing->leader_ms, clock_now_ms()) &&
-        (routing->controller_ms == 0 || is_named != health.was_primary)) {
-        sampler_ask(&health.sampler);
-    }
+    health.sampler.tests_logins = tests;
 }
 
 const struct routing *health_routing(void)
 {
+    (void)routing_is_deaf(&health.routing, clock_now_ms()); /* For its awake_ms. */
     return &health.routing;
-}
-
-uint64_t health_awake_ms(void)
-{
-    (void)is_deaf();
-    return health.awake_ms;
 }
 
 bool health_is_watching(void)
@@ -224,8 +214,7 @@ static bool look_at_storage(void)
 
 void health_tick(bool is_guarded)
 {
-    (void)is_deaf();
-    health.ticked_ms = clock_now_ms();
+    routing_tick(&health.routing, clock_now_ms());
     health.routing.loses_packets = peers_lose_packets();
     if (serves_checks()) {
         health_server_open(health.agent, on_request);
@@ -237,8 +226,10 @@ void health_tick(bool is_guarded)
     }
 }
 
-void health_open(struct agent *agent)
+void health_open(struct agent *agent, const struct decision *(*decide_now)(void))
 {
+    struct cluster_memory memory;
+    health.decide_now = decide_now;
     health.agent = agent;
     health.routing.config = &agent->config;
     health.sampler = (struct sampler){.loop = agent->loop,
@@ -248,8 +239,8 @@ void health_open(struct agent *agent)
                                       .name = AGENT_SESSION_NAME,
                                       .session_name = AGENT_SESSION_NAME};
     json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, agent->config.state_dir), 0, NULL);
-    routing_load(&health.routing, saved);
+    fields_read(&cluster_memory_schema, saved, &memory);
+    routing_load(&health.routing, &memory);
     health.saved = saved; /* The next save() drops what no longer holds. */
-    health.ticked_ms = health.awake_ms = clock_now_ms();
-    health.shared = json_object();
+    health.routing.ticked_ms = health.routing.awake_ms = clock_now_ms();
 }

@@ -86,13 +86,13 @@ static void respond(struct connection *connection, int status, const char *body)
     hang_up(connection);
 }
 
-void health_server_answer(const struct routing *routing)
+void health_server_answer(const struct balancer_checks *passing, const struct routing *routing)
 {
     for (struct connection *connection = server.connections; connection != NULL;
          connection = connection->next) {
         if (connection->state == WAITING) {
             const char *target = connection->request.target;
-            int status = routing_answer(routing, target, clock_now_ms());
+            int status = checks_answer(passing, routing, target, clock_now_ms());
             json_t *shown = connection->request.wants_body && status != 404
                                 ? patroni_show(routing, target, clock_now_ms(), clock_wall_ms())
                                 : NULL;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "agent/files.h"
+#include "agent/health/checks.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/position.h"
@@ -41,7 +42,7 @@ static json_t *show_tags(const struct member *member)
     json_t *tags = member->n_tags > 0 ? json_object() : NULL;
     for (unsigned i = 0; i < member->n_tags; i++) {
         size_t length = strcspn(member->tags[i], "=");
-        const char *value = routing_tag_value(member->tags[i] + length + 1);
+        const char *value = checks_tag_value(member->tags[i] + length + 1);
         bool is_true = strcmp(value, "true") == 0;
         put(tags, TEXT("%.*s", (int)length, member->tags[i]),
             is_true || strcmp(value, "false") == 0 ? json_boolean(is_true) : json_string(value));
@@ -211,6 +212,6 @@ static json_t *show_cluster(const struct routing *routing, uint64_t now_ms)
 
 json_t *patroni_show(const struct routing *routing, const char *target, uint64_t now_ms, int64_t wall_ms)
 {
-    return routing_has_path(target, "cluster") ? show_cluster(routing, now_ms)
-                                               : show_node(routing, now_ms, wall_ms);
+    return checks_has_path(target, "cluster") ? show_cluster(routing, now_ms)
+                                              : show_node(routing, now_ms, wall_ms);
 }

@@ -42,15 +42,17 @@ static void on_opened(struct tls_stream *stream)
     }
 }
 
-static bool on_message(void *data, json_t *state)
+static bool on_message(void *data, json_t *json)
 {
     struct link *link = data;
-    if (json_object_get(state, "epoch") == NULL) {
+    struct peer_report report;
+    peer_report_read(json, &report);
+    if (!report.is_report) {
         tls_stream_close(&link->stream,
                          &(struct error){.code = ERR_REJECTED, .message = "it refuses this agent"});
         return false;
     }
-    link->on_state(link->peer.name, state);
+    link->on_state(link->peer.name, &report);
     return true;
 }
 
@@ -153,11 +155,13 @@ bool peers_are_listening(void)
     return listeners != NULL;
 }
 
-void peers_tell(const json_t *report)
+void peers_tell(const struct peer_report *report)
 {
+    json_t *json = peer_report_encode(report);
     for (const struct listener *listener = listeners; listener != NULL; listener = listener->next) {
-        json_stream_write(listener->stream, report);
+        json_stream_write(listener->stream, json);
     }
+    json_decref(json);
 }
 
 bool peers_lose_packets(void)
@@ -177,7 +181,6 @@ bool peers_lose_packets(void)
 
 bool peers_are_out_of_reach(unsigned n_peers)
 {
-    enum { UNACKNOWLEDGED_MS = 400 };
     unsigned n_reached = 0;
     for (const struct listener *listener = listeners; listener != NULL; listener = listener->next) {
         n_reached += tls_stream_unacknowledged_ms(listener->stream) < UNACKNOWLEDGED_MS;

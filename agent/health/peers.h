@@ -3,9 +3,9 @@
 #define AGENT_PEERS_H
 
 #include "agent/agent.h"
-#include "agent/health/routing.h"
+#include "agent/routing/evidence.h"
 
-typedef void (*peers_state_cb)(const char *name, const json_t *state);
+typedef void (*peers_state_cb)(const char *name, const struct peer_report *report);
 
 /* Connects to those of routing->peers that are not connected, and drops all others. Call it every few seconds. */
 void peers_maintain(struct agent *agent, const struct routing *routing, peers_state_cb on_state);
@@ -23,7 +23,7 @@ struct listener {
 void peers_add_listener(struct listener *listener, struct tls_stream *stream);
 void peers_remove_listener(const struct listener *listener); /* It need not have been added. */
 bool peers_are_listening(void);
-void peers_tell(const json_t *report);
+void peers_tell(const struct peer_report *report);
 
 /* Do the reports to every other agent keep getting lost? Then the fault is on this host's side. Call it every second. */
 bool peers_lose_packets(void);

@@ -12,8 +12,8 @@
 #include "base/position.h"
 
 enum {
-    TIMEOUT_MS = 2500, /* A server that takes longer counts as down. */
-    FLUSH_MS = 150,    /* Standbys get at least this long. */
+    FLUSH_MS = 150, /* Standbys get at least this long. */
+    FEW_CONNECTIONS = 5,
 };
 
 #define AS_UTC_TEXT " AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00:00'"
@@ -33,7 +33,11 @@ static const char question[] =
     " reloaded, CASE WHEN reloaded <> $1 THEN"
     "  EXISTS (SELECT FROM pg_show_all_settings() WHERE pending_restart) END,"
     " to_char(pg_postmaster_start_time()" AS_UTC_TEXT "),"
-    " to_char(pg_last_xact_replay_timestamp()" AS_UTC_TEXT "), sender.*"
+    " to_char(pg_last_xact_replay_timestamp()" AS_UTC_TEXT "),"
+    " CASE WHEN standby THEN current_setting('max_connections')::int"
+    "  - current_setting('superuser_reserved_connections')::int"
+    "  - coalesce(current_setting('reserved_connections', true)::int, 0)"
+    "  - (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') END, sender.*"
     " FROM (SELECT pg_is_in_recovery() AS standby,"
     "  (extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint AS reloaded) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
@@ -61,6 +65,7 @@ enum column {
     PENDING_RESTART,
     START_TIME,
     REPLAY_TIME,
+    FREE_CONNECTIONS,
     SENDER_PID,
     SENDER_NAME,
     SENDER_ADDRESS,
@@ -116,9 +121,7 @@ static void read_standbys(struct sampler *sampler, const PGresult *result)
         (void)text_format(sample->standbys[row].sync_state, sizeof sample->standbys[row].sync_state, "%s",
                           sync);
         sample->standbys[row].priority = (int)strtol(PQgetvalue(result, row, SENDER_PRIORITY), NULL, 10);
-        sample->standbys[row].sync = strcmp(sync, "sync") == 0     ? SYNC_SYNC
-                                     : strcmp(sync, "quorum") == 0 ? SYNC_QUORUM
-                                                                   : SYNC_ASYNC;
+        sample->standbys[row].sync = sync_state_parse(sync);
         sample->n_standbys++;
     }
     (void)memcpy(sampler->replies, replies, sizeof replies);
@@ -152,8 +155,13 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
     bool has_pending_restart = PQgetisnull(result, 0, PENDING_RESTART)
                                    ? sampler->sample->has_pending_restart
                                    : *PQgetvalue(result, 0, PENDING_RESTART) == 't';
+    const long n_free = PQgetisnull(result, 0, FREE_CONNECTIONS)
+                            ? LONG_MAX
+                            : strtol(PQgetvalue(result, 0, FREE_CONNECTIONS), NULL, 10);
     *sampler->sample = (struct sample){
         .is_running = true,
+        .is_full = n_free <= 0,
+        .is_nearly_full = n_free <= FEW_CONNECTIONS,
         .is_standby = *PQgetvalue(result, 0, STANDBY) == 't',
         .is_fenced = strstr(names, "pgregent_fenced") != NULL,
         .is_unlisted = strstr(names, "pgregent_none") != NULL,
@@ -186,7 +194,14 @@ static void close_session(struct sampler *sampler)
     }
 }
 
-/* @err may be NULL. A server that stops or starts is no news; one that refuses the login is. */
+/* Would any client fare as badly? An error in the agent's own login says nothing about that. */
+static bool is_servers_fault(const struct error *err)
+{
+    return err->code == ERR_TIMEOUT || starts_with(err->sqlstate, "53") || starts_with(err->sqlstate, "58") ||
+           starts_with(err->sqlstate, "XX");
+}
+
+/* @err may be NULL. A server that stops or starts is not worth a warning; one that refuses the login is. */
 static void fail(struct sampler *sampler, const struct error *err)
 {
     if (err != NULL && err->code == ERR_REJECTED && !starts_with(err->sqlstate, "57") &&
@@ -201,6 +216,7 @@ static void fail(struct sampler *sampler, const struct error *err)
     close_session(sampler);
     const struct stamp stamp = settings_read_stamp(sampler->config->data_dir);
     *sampler->sample = (struct sample){.epoch = stamp.epoch,
+                                       .is_failing = err != NULL && is_servers_fault(err),
                                        .is_taken_over = group_succeeds(stamp.group, sampler->config->group)};
     sampler->is_busy = false;
     sampler->on_sample();
@@ -229,7 +245,7 @@ static void send_question(struct sampler *sampler)
     }
     sampler->query.data = sampler;
     sampler->asked_ms = clock_now_ms();
-    if (pg_session_query(sampler->session, &sampler->query, sql, TIMEOUT_MS, on_answer) != ERR_OK) {
+    if (pg_session_query(sampler->session, &sampler->query, sql, SAMPLE_TIMEOUT_MS, on_answer) != ERR_OK) {
         fail(sampler, NULL);
     }
 }
@@ -259,10 +275,13 @@ void sampler_ask(struct sampler *sampler)
         return;
     }
     sampler->is_busy = true;
-    if (sampler->session != NULL) {
+    if (sampler->session != NULL &&
+        (!sampler->tests_logins || clock_now_ms() - sampler->opened_ms < LOGIN_EVERY_MS)) {
         send_question(sampler);
         return;
     }
+    close_session(sampler);
+    sampler->opened_ms = clock_now_ms();
     sampler->is_prepared = false;
     (void)memcpy(sampler->session_name, sampler->name, sizeof sampler->name);
     if (!postmaster_read(sampler->config->data_dir, &postmaster) || strcmp(postmaster.status, "ready") != 0) {
@@ -276,7 +295,8 @@ void sampler_ask(struct sampler *sampler)
                                      .application_name = sampler->name,
                                      .dsn = *sampler->config->health_dsn != '\0' ? sampler->config->health_dsn
                                                                                  : NULL};
-    if (pg_session_open(sampler->loop, &target, TIMEOUT_MS, on_open, sampler, &sampler->session) != ERR_OK) {
+    if (pg_session_open(sampler->loop, &target, SAMPLE_TIMEOUT_MS, on_open, sampler, &sampler->session) !=
+        ERR_OK) {
         sampler->session = NULL;
         fail(sampler, NULL);
     }

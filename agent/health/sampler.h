@@ -2,7 +2,7 @@
 #ifndef AGENT_SAMPLER_H
 #define AGENT_SAMPLER_H
 
-#include "agent/health/routing.h"
+#include "agent/routing/evidence.h"
 #include "base/pg_session.h"
 
 /* When a walsender last had a reply from its standby. */
@@ -22,12 +22,15 @@ struct sampler {
     /* The application_name that the session takes with the next sample, and the one that it has. */
     char name[64], session_name[64];
 
+    bool tests_logins; /* The session is replaced every LOGIN_EVERY_MS. */
+
     bool is_busy;
     /* Private. */
     struct pg_session *session;
     struct pg_query query;
     bool is_prepared, has_complained;
-    uint64_t asked_ms, previous_ms;        /* When this sample and the one before were asked for. */
+    uint64_t asked_ms, previous_ms; /* When this sample and the one before were asked for. */
+    uint64_t opened_ms;
     uint64_t noted_lsn, noted_ms, due_lsn; /* A recent position, and the one before, for is_stalled. */
     unsigned n_replies;
     struct reply replies[STANDBYS_MAX];

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include "agent/files.h"
+#include "agent/routing/memory.h"
 #include "base/clock.h"
 
 #define GATE_PATH(config) TEXT("%s/pooler", (config)->run_dir)
@@ -16,26 +17,26 @@ enum {
     LOOK_EVERY_MS = 20,
 };
 
-const char *const guard_state_names[] = {[GUARD_UNCONFIRMED] = "unconfirmed",
-                                         [GUARD_OPEN] = "open",
-                                         [GUARD_MISROUTED] = "misrouted",
-                                         [GUARD_CUT_OFF] = "cut_off"};
+const char *const port_state_names[] = {[PORT_UNCONFIRMED] = "unconfirmed",
+                                        [PORT_OPEN] = "open",
+                                        [PORT_MISROUTED] = "misrouted",
+                                        [PORT_CUT_OFF] = "cut_off"};
 
-bool gate_write(const struct agent_config *config, const struct guard *guard)
+bool gate_write(const struct agent_config *config, const struct port *port)
 {
-    return file_replace(GATE_PATH(config), TEXT("%s\n%s\n", guard_state_names[guard->state], guard->reason),
+    return file_replace(GATE_PATH(config), TEXT("%s\n%s\n", port_state_names[port->state], port->reason),
                         false);
 }
 
-bool gate_read(const struct agent_config *config, struct guard *ret_guard)
+bool gate_read(const struct agent_config *config, struct port *ret_port)
 {
-    char text[GUARD_REASON_SIZE + 32];
+    char text[PORT_REASON_SIZE + 32];
     (void)file_head(GATE_PATH(config), text, sizeof text);
-    for (enum guard_state state = GUARD_UNCONFIRMED; state <= GUARD_CUT_OFF; state++) {
-        if (starts_with(text, TEXT("%s\n", guard_state_names[state]))) {
+    for (enum port_state state = PORT_UNCONFIRMED; state <= PORT_CUT_OFF; state++) {
+        if (starts_with(text, TEXT("%s\n", port_state_names[state]))) {
             const char *reason = strchr(text, '\n') + 1;
-            *ret_guard = (struct guard){.state = state};
-            (void)text_format(ret_guard->reason, sizeof ret_guard->reason, "%.*s", (int)strcspn(reason, "\n"),
+            *ret_port = (struct port){.state = state};
+            (void)text_format(ret_port->reason, sizeof ret_port->reason, "%.*s", (int)strcspn(reason, "\n"),
                               reason);
             return true;
         }
@@ -50,17 +51,18 @@ void gate_remove(const struct agent_config *config)
 
 static bool remembers_takeover(const struct agent_config *config)
 {
-    json_t *memory = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
-    const bool does = json_object_get(memory, "taken_over_from") != NULL;
-    json_decref(memory);
-    return does;
+    struct cluster_memory memory;
+    json_t *json = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
+    fields_read(&cluster_memory_schema, json, &memory);
+    json_decref(json);
+    return memory.has_former_group;
 }
 
 bool gate_await(const struct agent_config *config)
 {
-    struct guard guard = {.state = GUARD_OPEN}; /* If no agent has run since the boot. */
+    struct port port = {.state = PORT_OPEN}; /* If no agent has run since the boot. */
     uint64_t end_ms = clock_now_ms() + AWAIT_MS;
-    while (*config->pooler_routes != '\0' && !(gate_read(config, &guard) && guard.state == GUARD_OPEN) &&
+    while (*config->pooler_routes != '\0' && !(gate_read(config, &port) && port.state == PORT_OPEN) &&
            clock_now_ms() < end_ms) {
         uv_sleep(LOOK_EVERY_MS);
     }
@@ -71,12 +73,12 @@ bool gate_await(const struct agent_config *config)
             stderr);
         return false;
     }
-    if (guard.state != GUARD_OPEN) {
+    if (port.state != PORT_OPEN) {
         (void)fprintf(
             stderr,
             "pgregent-agent: PgBouncer stays closed: %s. It starts by itself when that changes. To start it "
             "anyway, stop pgregent-agent and remove %s\n",
-            guard.reason, GATE_PATH(config));
+            port.reason, GATE_PATH(config));
     }
-    return guard.state == GUARD_OPEN;
+    return port.state == PORT_OPEN;
 }

@@ -5,19 +5,19 @@
 #ifndef AGENT_GATE_H
 #define AGENT_GATE_H
 
-#include "agent/health/guard.h"
+#include "agent/routing/decision.h"
 
 /* False: see errno. */
-bool gate_write(const struct agent_config *config, const struct guard *guard);
+bool gate_write(const struct agent_config *config, const struct port *port);
 
 /* False: there is no verdict. */
-bool gate_read(const struct agent_config *config, struct guard *ret_guard);
+bool gate_read(const struct agent_config *config, struct port *ret_port);
 
 void gate_remove(const struct agent_config *config);
 
 /* `pgregent-agent --await-route`. False, with the reason on standard error: PgBouncer must not start yet. */
 bool gate_await(const struct agent_config *config);
 
-extern const char *const guard_state_names[];
+extern const char *const port_state_names[];
 
 #endif

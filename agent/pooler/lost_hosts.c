@@ -6,15 +6,12 @@
 #include <string.h>
 
 #include "agent/files.h"
-#include "agent/health/guard.h"
 #include "agent/pooler/pooler_sockets.h"
 #include "agent/pooler/reach.h"
 #include "agent/pooler/routes.h"
 #include "base/clock.h"
 
 enum {
-    OVERDUE_MS =
-        1200, /* An agent reports every second. After this, its server's port is tried once a second. */
     SILENT_ATTEMPTS = 3, /* One is enough when the hook has taken the server out of the routes. */
     HUNG_ATTEMPTS = 3,   /* A busy server may miss one. */
     SWEEP_EVERY_MS = 1000,
@@ -30,7 +27,6 @@ static struct {
 } hosts[NODES_MAX];
 
 static struct {
-    struct departure departure;
     uint64_t due_ms;
     bool is_resolving; /* The rest is for that. */
     struct resolve resolve;
@@ -100,11 +96,11 @@ static void on_resolved(struct resolve *resolve, const struct addresses *address
 }
 
 /* No probe finds a server whose disk hangs, or whose commits wait for standbys that have left it. */
-static void leave_replaced(uv_loop_t *loop, const struct routing *routing, const char *route)
+static void leave_replaced(uv_loop_t *loop, const struct routing *routing, const struct decision *decision)
 {
     const uint64_t now = clock_now_ms();
-    const char *name = guard_find_replaced(&replaced.departure, routing, route, now);
-    const char *server = replaced.departure.former, *space = strrchr(server, ' ');
+    const char *name = decision->replaced;
+    const char *server = decision->former_route, *space = strrchr(server, ' ');
     if (name == NULL || space == NULL || is_routed(routing, server)) {
         resolve_cancel(&replaced.resolve);
         replaced.is_resolving = false;
@@ -158,11 +154,11 @@ static void close_dropped(const struct routing *routing)
     }
 }
 
-void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const char *route,
+void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const struct decision *decision,
                      pid_t (*find_pooler)(void))
 {
     replaced.find_pooler = find_pooler;
-    leave_replaced(loop, routing, route);
+    leave_replaced(loop, routing, decision);
     close_dropped(routing);
     for (unsigned i = 0; i < NODES_MAX; i++) {
         const struct peer *peer = &routing->peers[i];

@@ -10,10 +10,10 @@
 #include <sys/types.h>
 #include <uv.h>
 
-#include "agent/health/routing.h"
+#include "agent/routing/decision.h"
 
-/* Call it several times a second. @route is that of the write pools. @find_pooler returns PgBouncer's process, or 0. */
-void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const char *route,
+/* Call it several times a second. @find_pooler returns PgBouncer's process, or 0. */
+void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const struct decision *decision,
                      pid_t (*find_pooler)(void));
 
 #endif

@@ -21,7 +21,7 @@ enum {
     RECONNECT_MS = 15000, /* For the direct clients to find a new primary. */
     CROWDED_IDLE_S = 2,   /* DROP DATABASE, a rename and a copy wait 5 s for other sessions to end. */
     SAMPLES = 3,     /* The server and the pools are counted at different moments, so the lowest counts. */
-    NEWS_MIN = 3,    /* A change of so many connections is told at once. */
+    CHANGE_MIN = 3,  /* A change of so many connections is told at once. */
     USES_MAX = 4000, /* Within a report's size. Further pools count as other sessions. */
     COMMANDS_MAX = 8,
     UNDO_AFTER_MS = 10000, /* A lowered setting is restored this long after the agent has last wanted it. */
@@ -53,12 +53,11 @@ static struct {
 
 /* --- The pools of all hosts */
 
-void pool_sizer_hear_peer(const char *name, const json_t *report)
+void pool_sizer_hear_peer(const char *name, json_t *pools)
 {
     sizer.hosts = sizer.hosts != NULL ? sizer.hosts : json_object();
     (void)json_object_set_new(sizer.hosts, name,
-                              json_pack("{s:I, s:O*}", "heard", (json_int_t)clock_now_ms(), "pools",
-                                        json_object_get(report, "pools")));
+                              json_pack("{s:I, s:O*}", "heard", (json_int_t)clock_now_ms(), "pools", pools));
 }
 
 static long count_at(const json_t *list, size_t i)
@@ -146,7 +145,7 @@ static struct pool_use read_use(const PGresult *pools, int row)
 /* Returns the number of clients. */
 static long take_stock(const PGresult *pools)
 {
-    json_t *list = json_array(), *report = json_pack("{s:o}", "pools", list);
+    json_t *list = json_array();
     long n_clients = 0, weight = 0;
     for (int row = 0; row < PQntuples(pools) && json_array_size(list) < USES_MAX; row++) {
         const struct pool_use use = read_use(pools, row);
@@ -157,10 +156,10 @@ static long take_stock(const PGresult *pools)
         n_clients += use.clients;
         weight += 2 * use.held + use.waiting;
     }
-    pool_sizer_hear_peer(sizer.agent->config.node, report);
-    health_share("pools", list);
-    json_decref(report);
-    if (labs(weight - sizer.told) >= NEWS_MIN) {
+    pool_sizer_hear_peer(sizer.agent->config.node, list);
+    health_share_pools(list);
+    json_decref(list);
+    if (labs(weight - sizer.told) >= CHANGE_MIN) {
         sizer.told = weight;
         health_tell_peers();
     }

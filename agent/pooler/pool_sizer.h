@@ -8,6 +8,6 @@
 /* After each round of pools.c. It goes on by itself from then on. */
 void pool_sizer_follow(const struct agent *agent, const struct pool_update *update);
 
-void pool_sizer_hear_peer(const char *name, const json_t *report);
+void pool_sizer_hear_peer(const char *name, json_t *pools);
 
 #endif

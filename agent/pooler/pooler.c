@@ -1,4 +1,4 @@
-/* Guards this host's PgBouncer: finds out where it leads, asks guard.h, and ends the process if it has to close.
+/* Finds out where this host's PgBouncer leads, and ends the process if it has to close.
  * gate.h keeps it from starting again until the route is right. */
 #include "agent/pooler/pooler.h"
 
@@ -26,11 +26,9 @@
 #include "agent/pooler/routes.h"
 #include "agent/pooler/steering.h"
 #include "base/clock.h"
-#include "base/json_stream.h"
 #include "cluster/reasons.h"
 
 enum {
-    TICK_MS = 200,
     ASK_EVERY_MS = 5000, /* While the console's last answer was the right one. */
     HUNG_AFTER_TIMEOUTS = 3,
     ROUTES_SIZE = 64 * 1024, /* The first write pool is near the top. */
@@ -38,9 +36,9 @@ enum {
 
 static struct {
     struct agent *agent;
-    uv_timer_t timer;
-    struct guard guard;
-    struct guard written; /* What the gate says. */
+    struct port *port;
+    bool is_guarded;
+    struct port written; /* What the gate says. */
     bool has_gate, has_complained;
     struct stat file_status;
     struct route file;
@@ -189,72 +187,81 @@ static bool is_hook_running(void)
 
 /* --- The verdict */
 
-static bool must_close(const struct guard *guard)
-{
-    return guard->state == GUARD_MISROUTED || guard->state == GUARD_CUT_OFF;
-}
-
 static void publish(void)
 {
-    const struct guard *guard = &pooler.guard;
-    if (pooler.has_gate && guard->state == pooler.written.state &&
-        strcmp(guard->reason, pooler.written.reason) == 0) {
+    const struct port *port = pooler.port;
+    if (pooler.has_gate && port->state == pooler.written.state &&
+        strcmp(port->reason, pooler.written.reason) == 0) {
         return;
     }
-    pooler.has_gate = gate_write(&pooler.agent->config, guard);
+    pooler.has_gate = gate_write(&pooler.agent->config, port);
     if (!pooler.has_gate) {
         complain("write to run_dir", strerror(errno));
         return;
     }
-    if (must_close(guard)) {
+    if (port_is_closed(port)) {
         log_warning("pooler.closed",
                     "reason=%s reason_code=" REASON_POOLER_CLOSED
                     " msg=\"closing PgBouncer, so that clients try another host: %s\"",
-                    guard_state_names[guard->state], guard->reason);
-    } else if (guard->state == GUARD_OPEN) {
+                    port_state_names[port->state], port->reason);
+    } else if (port->state == PORT_OPEN) {
         log_info("pooler.opened", "msg=\"PgBouncer may admit clients\"");
     }
-    pooler.written = *guard;
+    pooler.written = *port;
     pooler.has_complained = false;
 }
 
 /* PgBouncer may have run before the agent's first start, and is then left alone. */
-static void begin(void)
+static void begin(struct port *port)
 {
-    if (gate_read(&pooler.agent->config, &pooler.guard)) {
-        pooler.written = pooler.guard;
+    if (gate_read(&pooler.agent->config, port)) {
+        pooler.written = *port;
         pooler.has_gate = true;
     } else if (find_process() != 0) {
-        pooler.guard = (struct guard){.state = GUARD_OPEN};
+        *port = (struct port){.state = PORT_OPEN};
     } else {
-        pooler.guard = (struct guard){.state = GUARD_UNCONFIRMED,
-                                      .reason = "nothing has confirmed its route since the host booted"};
+        *port = (struct port){.state = PORT_UNCONFIRMED,
+                              .reason = "nothing has confirmed its route since the host booted"};
     }
 }
 
-static void on_tick(uv_timer_t *timer)
+struct pooler_facts pooler_look(const struct decision *last)
 {
-    const struct routing *routing = health_routing();
-    uint64_t now = clock_now_ms();
-    (void)timer;
-    undo_tick(pooler.agent);
-    steering_tick(pooler.agent);
+    if (!pooler.is_guarded) {
+        return (struct pooler_facts){0};
+    }
     read_file_route();
     const char *route = *pooler.loaded != '\0' ? pooler.loaded : pooler.file.server;
-    lost_hosts_tick(pooler.agent->loop, routing, route, find_process);
-    bool is_misrouted = guard_is_misrouted(routing, route, now);
-    reach_tick(&pooler.reach, guard_needs_probe(routing, route) ? route : "");
-    const struct guard_facts facts = {.route = route,
-                                      .is_unreachable = pooler.reach.has_failed,
-                                      .is_hook_running = is_misrouted && is_hook_running(),
-                                      .has_lost_controller = steering_has_lost_controller(),
-                                      .holds_no_client = *pooler.loaded != '\0' && !pooler.is_paused,
-                                      .awake_ms = health_awake_ms()};
-    bool is_in_doubt = is_misrouted || strcmp(route, pooler.file.server) != 0 || !pooler.is_listening ||
-                       pooler.silence.n_timeouts > 0;
-    guard_judge(&pooler.guard, routing, &facts, now);
+    /* The look at the lock can hold the hook up, so it is made only where it counts. */
+    const bool awaits_hook = routing_is_misrouted(health_routing(), route, clock_now_ms()) ||
+                             (last->vip_standing.holds && !last->vip_standing.claims);
+    return (struct pooler_facts){.is_guarded = true,
+                                 .is_listening = pooler.is_listening,
+                                 .route = route,
+                                 .file_route = pooler.file.server,
+                                 .is_unreachable =
+                                     pooler.reach.has_failed && strcmp(pooler.reach.server, route) == 0,
+                                 .is_hook_running = awaits_hook && is_hook_running(),
+                                 .has_lost_controller = steering_has_lost_controller(),
+                                 .holds_no_client = *pooler.loaded != '\0' && !pooler.is_paused};
+}
+
+void pooler_obey(const struct decision *decision, const struct pooler_facts *facts)
+{
+    const struct routing *routing = health_routing();
+    const uint64_t now = clock_now_ms();
+    if (!facts->is_guarded) {
+        return;
+    }
+    const bool is_in_doubt = routing_is_misrouted(routing, facts->route, now) ||
+                             strcmp(facts->route, facts->file_route) != 0 || !pooler.is_listening ||
+                             pooler.silence.n_timeouts > 0;
+    reach_tick(&pooler.reach, decision_needs_probe(routing, facts->route) ? facts->route : "");
+    lost_hosts_tick(pooler.agent->loop, routing, decision, find_process);
+    undo_tick(pooler.agent);
+    steering_tick(pooler.agent);
     publish();
-    if (pooler.has_gate && must_close(&pooler.guard)) { /* Without the gate it would start again at once. */
+    if (pooler.has_gate && port_is_closed(pooler.port)) { /* Without the gate it would start again at once. */
         end_process(find_process());
     } else if (!pooler.is_asking && (is_in_doubt || now - pooler.asked_ms >= ASK_EVERY_MS)) {
         pooler.is_asking = true;
@@ -263,59 +270,41 @@ static void on_tick(uv_timer_t *timer)
     }
 }
 
-void pooler_configure(struct agent *agent)
+void pooler_configure(struct agent *agent, struct port *port)
 {
     if (pooler.agent == NULL) {
         pooler.agent = agent;
+        pooler.port = port;
         pooler.reach.loop = agent->loop;
         console_start(agent, on_loss);
-        (void)uv_timer_init(agent->loop, &pooler.timer);
     }
     if (*agent->config.pooler_routes == '\0') {
-        (void)uv_timer_stop(&pooler.timer);
         reach_tick(&pooler.reach, "");
         steering_tick(agent);
         if (pooler.has_gate) {
             gate_remove(&agent->config);
         }
         pooler.has_gate = false;
-    } else if (!uv_is_active((uv_handle_t *)&pooler.timer)) {
-        begin();
-        (void)uv_timer_start(&pooler.timer, on_tick, 0, TICK_MS);
+    } else if (!pooler.is_guarded) {
+        begin(port);
     }
+    pooler.is_guarded = *agent->config.pooler_routes != '\0';
 }
 
-enum pooler_service pooler_find_service(void)
+void pooler_describe(struct pooler_status *ret_status)
 {
-    if (*pooler.agent->config.pooler_routes == '\0') {
-        return POOLER_UNWATCHED;
+    char log[4096];
+    if (!pooler.is_guarded) {
+        ret_status->state = POOLER_UNGUARDED;
+    } else if (pooler.port->state != PORT_OPEN) {
+        ret_status->state = POOLER_CLOSED;
+        (void)text_format(ret_status->reason, sizeof ret_status->reason, "%s", pooler.port->reason);
+    } else if (pooler.is_listening) {
+        ret_status->state = POOLER_OPEN;
+        ret_status->findings = pools_describe_findings();
+    } else {
+        ret_status->state = POOLER_DOWN;
+        (void)pooler_log_find_error(file_tail(pooler.agent->config.pooler_log, log, sizeof log),
+                                    ret_status->reason, sizeof ret_status->reason);
     }
-    if (pooler.guard.state != GUARD_OPEN || !pooler.is_listening) {
-        return POOLER_UNAVAILABLE;
-    }
-    const struct routing *routing = health_routing();
-    if (!routing->vip.holds || routing->vip.claims) {
-        return POOLER_SERVING; /* Nothing depends on the hook then. */
-    }
-    read_file_route();
-    return guard_is_misrouted(routing, pooler.file.server, clock_now_ms()) || is_hook_running()
-               ? POOLER_REROUTING
-               : POOLER_SERVING;
-}
-
-json_t *pooler_describe(void)
-{
-    const struct agent_config *config = &pooler.agent->config;
-    char log[4096], error[400];
-    if (*config->pooler_routes == '\0') {
-        return NULL;
-    }
-    if (pooler.guard.state != GUARD_OPEN) {
-        return json_pack("{s:s, s:o*}", "state", "closed", "reason", json_printable(pooler.guard.reason));
-    }
-    if (pooler.is_listening) {
-        return json_pack("{s:s, s:o*}", "state", "open", "findings", pools_describe_findings());
-    }
-    (void)pooler_log_find_error(file_tail(config->pooler_log, log, sizeof log), error, sizeof error);
-    return json_pack("{s:s, s:o*}", "state", "down", "reason", json_printable(error));
 }

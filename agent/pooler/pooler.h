@@ -1,23 +1,18 @@
-/* The guard of this host's PgBouncer. */
+/* This host's PgBouncer: what the agent's decision needs to know of it, and how that is carried out. */
 #ifndef AGENT_POOLER_H
 #define AGENT_POOLER_H
 
-#include <jansson.h>
-
 #include "agent/agent.h"
+#include "agent/routing/decision.h"
 
-enum pooler_service {
-    POOLER_UNAVAILABLE,
-    POOLER_UNWATCHED, /* The agent does not guard it, and takes it to work. */
-    POOLER_REROUTING, /* It admits clients, but may be holding them. */
-    POOLER_SERVING,
-};
+/* At the start, and after each reload. It takes @port from the gate when it begins to guard, and keeps the pointer. */
+void pooler_configure(struct agent *agent, struct port *port);
 
-/* At the start, and after each reload. */
-void pooler_configure(struct agent *agent);
-enum pooler_service pooler_find_service(void);
+/* The routes are borrowed until the loop runs again. */
+struct pooler_facts pooler_look(const struct decision *last);
+void pooler_obey(const struct decision *decision, const struct pooler_facts *facts);
 
-/* For the answer to `status`; NULL if there is nothing to tell. */
-json_t *pooler_describe(void);
+/* The caller owns the findings. */
+void pooler_describe(struct pooler_status *ret_status);
 
 #endif

@@ -2,7 +2,7 @@
 #ifndef AGENT_REACH_H
 #define AGENT_REACH_H
 
-#include "agent/health/routing.h"
+#include "agent/routing/evidence.h"
 #include "base/resolve.h"
 
 /* All zeroes, with @loop set, is ready. */
@@ -14,9 +14,9 @@ struct reach {
     unsigned n_silent;                  /* The last attempts in a row that were not even refused. */
     unsigned n_unanswered;              /* The same, with those that only the kernel accepted. */
     struct sockaddr_in6 silent_address; /* Of the last of those. It can be a sockaddr_in. */
+    char server[PEER_ADDRESS_SIZE];     /* Which all that is about. */
 
     /* Private. */
-    char server[PEER_ADDRESS_SIZE];
     enum { REACH_IDLE, REACH_RESOLVING, REACH_CONNECTING, REACH_AWAITING, REACH_CLOSING } state;
     uint64_t begun_ms;
     unsigned n_failures; /* A name may have several addresses. They take turns. */

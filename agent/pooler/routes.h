@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "agent/health/routing.h"
+#include "agent/routing/evidence.h"
 
 struct route {
     char database[64];

@@ -39,9 +39,8 @@ static bool is_written(const json_t *hosts)
     return is;
 }
 
-void admissions_hear_controller(struct agent *agent, const json_t *view)
+void admissions_hear_leader(struct agent *agent, json_t *hosts)
 {
-    json_t *hosts = json_object_get(view, "hosts");
     struct error err;
     if (json_array_size(hosts) == 0 || watch.is_running || clock_now_ms() < watch.due_ms ||
         is_written(hosts) || lock_holder(agent->config.state_dir) != 0) {

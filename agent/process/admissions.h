@@ -6,7 +6,7 @@
 
 #include "agent/agent.h"
 
-/* The arguments of a `status` request. */
-void admissions_hear_controller(struct agent *agent, const json_t *view);
+/* From the leader's orders. */
+void admissions_hear_leader(struct agent *agent, json_t *hosts);
 
 #endif

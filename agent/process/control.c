@@ -86,42 +86,46 @@ static void fail(struct client *client, enum agent_code code, struct problem pro
     json_decref(answer);
 }
 
-/* The leader compares this with what its probes find. */
-static void locate_server(const char *data, json_t *result)
-{
-    struct postmaster postmaster;
-    if (!postmaster_read(data, &postmaster)) {
-        (void)json_object_set_new(result, "vacant", json_printable(data));
-    } else if (strcmp(postmaster.status, "ready") == 0) {
-        (void)json_object_set_new(result, "port", json_integer(postmaster.port));
-    }
-}
-
 static void answer_status(struct client *client)
 {
-    json_t *answer =
-        json_pack("{s:i, s:{s:s, s:o*, s:o*, s:o*, s:o*}}", "code", AGENT_DONE, "result", "version",
-                  PGREGENT_VERSION, "progress", lock_read_progress(client->agent->config.state_dir), "server",
-                  restarter_describe(), "pooler", pooler_describe(), "disk", space_describe());
-    (void)json_object_set_new(json_object_get(answer, "result"), "startup", restarter_describe_startup());
-    (void)json_object_set_new(json_object_get(answer, "result"), "suspect",
-                              archiver_describe_suspects(&client->agent->config));
-    (void)json_object_set_new(json_object_get(answer, "result"), "locked_out",
-                              json_boolean(own_roles_are_locked_out()));
-    (void)json_object_set_new(json_object_get(answer, "result"), "settings",
-                              trial_describe(&client->agent->config));
-    (void)json_object_set_new(json_object_get(answer, "result"), "certificates", expiry_describe());
-    (void)json_object_set_new(json_object_get(answer, "result"), "vip", vip_describe());
-    (void)json_object_set_new(json_object_get(answer, "result"), "barrier", direct_describe());
-    (void)json_object_set_new(json_object_get(answer, "result"), "backup",
-                              task_describe_all(&client->agent->config));
-    locate_server(client->agent->config.data_dir, json_object_get(answer, "result"));
-    json_t *discarded = kept_describe(&client->agent->config, &client->told_discarded);
-    if (discarded != NULL) {
-        (void)json_object_set_new(json_object_get(answer, "result"), "discarded", discarded);
+    const struct agent_config *config = &client->agent->config;
+    struct postmaster postmaster;
+    struct agent_status status = {.version = PGREGENT_VERSION,
+                                  .is_locked_out = own_roles_are_locked_out(),
+                                  .progress = lock_read_progress(config->state_dir),
+                                  .settings = trial_describe(config),
+                                  .certificates = expiry_describe(),
+                                  .backup = task_describe_all(config),
+                                  .discarded = kept_describe(config, &client->told_discarded)};
+    restarter_describe(&status);
+    pooler_describe(&status.pooler);
+    direct_describe(&status.barrier);
+    vip_describe(&status.vip);
+    space_describe(&status.disk);
+    archiver_describe_suspects(config, &status.suspect);
+    if (!postmaster_read(config->data_dir,
+                         &postmaster)) { /* The leader compares this with what its probes find. */
+        (void)text_format(status.vacant, sizeof status.vacant, "%s", config->data_dir);
+    } else if (strcmp(postmaster.status, "ready") == 0) {
+        status.port = postmaster.port;
     }
+    json_t *answer =
+        json_pack("{s:i, s:o}", "code", AGENT_DONE, "result", fields_encode(&agent_status_schema, &status));
+    fields_release(&agent_status_schema, &status);
     on_answer(client, answer);
     json_decref(answer);
+}
+
+static void take_orders(struct agent *agent, const json_t *arguments)
+{
+    struct leader_orders orders;
+    fields_read(&leader_orders_schema, arguments, &orders);
+    revocations_hear_leader(&agent->config, orders.revoked);
+    if (health_hear_leader(&orders)) {
+        restarter_hear_leader(agent, &orders);
+    }
+    direct_hear_leader(&orders);
+    admissions_hear_leader(agent, orders.hosts);
 }
 
 static void answer_courier(struct client *client, const json_t *request)
@@ -166,12 +170,7 @@ static bool on_request(void *data, json_t *request)
                      .hint =
                          "Run \"pgregent join\" on each host, with a token from the host that took over."));
     } else if (strcmp(verb, "status") == 0) {
-        revocations_hear_controller(config, json_object_get(request, "arguments"));
-        if (health_hear_controller(json_object_get(request, "arguments"))) {
-            restarter_hear_controller(client->agent, json_object_get(request, "arguments"));
-        }
-        direct_hear_controller(json_object_get(request, "arguments"));
-        admissions_hear_controller(client->agent, json_object_get(request, "arguments"));
+        take_orders(client->agent, json_object_get(request, "arguments"));
         answer_status(client);
     } else if (strcmp(verb, PASSWORDS_VERB) == 0) {
         json_t *answer = json_pack("{s:i, s:o}", "code", AGENT_DONE, "result",

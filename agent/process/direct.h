@@ -1,21 +1,16 @@
-/* Guards the direct route: asks guard.h whether the local server must turn clients away, and has barrier.h do that. */
+/* Guards the direct route: passes the decision's orders to barrier.h. */
 #ifndef AGENT_DIRECT_H
 #define AGENT_DIRECT_H
 
-#include <jansson.h>
+#include "agent/routing/decision.h"
 
-#include "agent/agent.h"
+void direct_obey(const struct agent_config *config, const struct decision *decision);
 
-void direct_start(const struct agent *agent);
-
-/* Does this host have a barrier? The guard then needs samples, and the reports of the other agents. */
+/* Does this host have a barrier? The decision then needs samples, and the reports of the other agents. */
 bool direct_is_guarded(void);
 
-/* For `status`: {"failure": "…"}, which is empty if the barrier works. NULL unless the agent's unit expects one. */
-json_t *direct_describe(void);
-
-/* The arguments of a `status` request. */
-void direct_hear_controller(const json_t *view);
+void direct_describe(struct barrier_status *ret_status);
+void direct_hear_leader(const struct leader_orders *orders);
 
 /* @host belongs to the cluster, so its connections are never refused. Only an IP address counts. */
 void direct_admit_host(const char *host);

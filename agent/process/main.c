@@ -14,11 +14,10 @@
 #include "agent/lock.h"
 #include "agent/pooler/undo.h"
 #include "agent/pooler/gate.h"
-#include "agent/pooler/pooler.h"
-#include "agent/process/direct.h"
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/parts.h"
+#include "agent/process/ports.h"
 #include "agent/process/revocations.h"
 #include "agent/process/verbs.h"
 #include "agent/server/planned_stop.h"
@@ -127,7 +126,7 @@ static void on_reload(uv_signal_t *handle, int signal)
     free_contexts(&agent);
     agent = next;
     expiry_load(&agent.config);
-    pooler_configure(&agent);
+    ports_configure(&agent);
     log_configure(agent.config.log_level, agent.config.log_format == AGENT_LOG_JSON);
     log_info("config.reloaded", "file=%s msg=\"reloaded the configuration and certificates\"", config_path);
 }
@@ -197,12 +196,10 @@ static int run(void)
     expiry_load(&agent.config);
     anchor_resume(&agent.config);
     recover_files();
-    health_open(&agent);
+    health_open(&agent, ports_decide);
     space_start(&agent);
-    pooler_configure(&agent);
+    ports_configure(&agent);
     schedule_start(&agent);
-    direct_start(&agent);
-    vip_start(&agent);
     log_info("agent.started", "cluster=%s node=%s version=%s msg=\"pgregent-agent %s started\"",
              agent.config.cluster, agent.config.node, PGREGENT_VERSION, PGREGENT_VERSION);
     (void)uv_run(agent.loop, UV_RUN_DEFAULT);

@@ -54,11 +54,10 @@ static bool is_used_here(void)
     return false;
 }
 
-void old_lookup_hear_peer(const char *name, const json_t *report)
+void old_lookup_hear_peer(const char *name, const struct peer_report *report)
 {
     lookup.peers = lookup.peers != NULL ? lookup.peers : json_object();
-    (void)json_object_set_new(lookup.peers, name,
-                              json_boolean(json_is_true(json_object_get(report, "lookup_unused"))));
+    (void)json_object_set_new(lookup.peers, name, json_boolean(report->is_lookup_unused));
 }
 
 /* Only a leader knows all nodes. */
@@ -133,7 +132,7 @@ void old_lookup_tick(const struct agent *agent)
     uint64_t now = clock_now_ms();
     lookup.agent = agent;
     lookup.is_unused_here = lookup.is_unused_here || !is_used_here();
-    health_share("lookup_unused", json_boolean(lookup.is_unused_here));
+    health_share_lookup(lookup.is_unused_here);
     if (lookup.is_unused_here && !lookup.is_done && !lookup.is_busy && now >= lookup.retry_ms &&
         routing_is_primary(routing, now) && is_unused_elsewhere(routing, now)) {
         lookup.is_busy = true;

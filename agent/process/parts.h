@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "agent/agent.h"
+#include "agent/routing/decision.h"
 
 /* Listens for controllers and for the cluster's other agents. */
 int control_open(struct agent *agent, struct error *err);
@@ -16,8 +17,9 @@ void control_disconnect_all(void);
 /* Runs the first tick at once. */
 void schedule_start(struct agent *agent);
 
-/* Keeps the virtual address in its place from now on, whenever vip.yaml names one. */
-void vip_start(struct agent *agent);
+/* The virtual address, whenever vip.yaml names one. For ports.c. */
+struct vip_facts vip_look(struct agent *agent);
+void vip_obey(const struct decision *decision);
 
 /* Undoes what the restore of another cluster's roles does to pgregent's. Every second. */
 void own_roles_tick(const struct agent *agent);
@@ -38,11 +40,11 @@ void own_database_grant(const struct agent *agent, bool has_policy);
 
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
 void old_lookup_tick(const struct agent *agent);
-void old_lookup_hear_peer(const char *name, const json_t *report);
+void old_lookup_hear_peer(const char *name, const struct peer_report *report);
 
 /* Every second, and with the arguments of each `status` request that is current. */
 void restarter_tick(struct agent *agent);
-void restarter_hear_controller(struct agent *agent, const json_t *view);
+void restarter_hear_leader(struct agent *agent, const struct leader_orders *orders);
 
 /* Rolls settings back without a controller. Every second. */
 void trial_watch_tick(struct agent *agent);
@@ -50,10 +52,9 @@ void trial_watch_tick(struct agent *agent);
 void space_start(struct agent *agent);
 bool space_is_below(uint64_t bytes); /* For the data or for the WAL. */
 
-/* For the answer to `status`; NULL if there is nothing to tell. */
-json_t *restarter_describe(void);
-json_t *restarter_describe_startup(void);
-json_t *space_describe(void);
-json_t *vip_describe(void);
+/* For the answer to `status`, which is all zeroes before. */
+void restarter_describe(struct agent_status *ret_status);
+void space_describe(struct disk_status *ret_status);
+void vip_describe(struct vip_status *ret_status);
 
 #endif

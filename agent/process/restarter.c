@@ -68,7 +68,7 @@ static bool has_used_attempts(uint64_t now)
 static bool may_start(uint64_t now)
 {
     const struct routing *routing = health_routing();
-    uint64_t awake_ms = health_awake_ms();
+    uint64_t awake_ms = routing->awake_ms;
     bool is_leaderless =
         now - (routing->leader_ms > awake_ms ? routing->leader_ms : awake_ms) >= LEADERLESS_MS;
     bool is_allowed = is_leaderless ? routing->is_startable &&
@@ -168,7 +168,7 @@ static void look_for_stop(void)
             planned_stop_answer(config, stopped,
                                 "the leading controller is too old to move the clients away");
         }
-    } else if (state == STOP_WAITING && now - health_awake_ms() > EVIDENCE_MS) {
+    } else if (state == STOP_WAITING && now - health_routing()->awake_ms > EVIDENCE_MS) {
         planned_stop_answer(config, stopped, "no controller leads, so the clients were not moved away");
     }
 }
@@ -197,46 +197,40 @@ void restarter_tick(struct agent *agent)
     archiver_tick(&agent->config);
 }
 
-void restarter_hear_controller(struct agent *agent, const json_t *view)
+void restarter_hear_leader(struct agent *agent, const struct leader_orders *orders)
 {
-    const json_t *stop = json_object_get(view, "stop");
-    restarter.is_allowed = json_is_true(json_object_get(view, "start"));
-    restarter.has_handover = json_object_get(view, "start") != NULL;
-    if (stop != NULL && planned_stop_read(&agent->config, NULL) == STOP_WAITING) {
-        planned_stop_answer(&agent->config, (pid_t)json_count_at(stop, "postmaster"),
-                            json_text_at(stop, "text"));
+    restarter.is_allowed = orders->starts;
+    restarter.has_handover = orders->has_start;
+    if (*orders->stop.text != '\0' && planned_stop_read(&agent->config, NULL) == STOP_WAITING) {
+        planned_stop_answer(&agent->config, (pid_t)orders->stop.postmaster, orders->stop.text);
     }
-    if (json_is_true(json_object_get(view, "wanted"))) {
+    if (orders->is_wanted) {
         planned_stop_forget(&agent->config);
         backoff_forget(&agent->config);
     }
     restarter_tick(agent);
 }
 
-json_t *restarter_describe_startup(void)
-{
-    uint64_t moved_ms = restarter.startup.moved_ms;
-    return moved_ms == 0 ? NULL : json_pack("{s:I}", "idle_ms", (json_int_t)(clock_now_ms() - moved_ms));
-}
-
-json_t *restarter_describe(void)
+void restarter_describe(struct agent_status *ret_status)
 {
     const struct agent_config *config = &restarter.agent->config;
+    struct server_status *server = &ret_status->server;
     pid_t postmaster = 0;
+    ret_status->has_startup = restarter.startup.moved_ms != 0;
+    ret_status->startup.idle_ms = clock_now_ms() - restarter.startup.moved_ms;
     enum stop_state stop = planned_stop_read(config, &postmaster);
     if (stop != STOP_NONE) {
-        return json_pack("{s:s, s:i, s:o*}", "state", stop == STOP_WAITING ? "stopping" : "stopped",
-                         "postmaster", (int)postmaster, "unit", json_printable(config->service));
+        server->state = stop == STOP_WAITING ? SERVER_STOPPING : SERVER_STOPPED;
+        server->postmaster = (uint64_t)postmaster;
+    } else if (restarter.has_crashed) {
+        server->state = restarter.is_starting               ? SERVER_STARTING
+                        : has_used_attempts(clock_now_ms()) ? SERVER_FAILED
+                                                            : SERVER_CRASHED;
+        (void)text_format(server->reason, sizeof server->reason, "%s",
+                          *restarter.error == '\0' && restarter.lacks_room
+                              ? "The agent starts it when its disk has 32 MB free."
+                              : restarter.error);
     }
-    if (!restarter.has_crashed) {
-        return NULL;
-    }
-    const char *state = restarter.is_starting               ? "starting"
-                        : has_used_attempts(clock_now_ms()) ? "failed"
-                                                            : "crashed";
-    const char *reason = *restarter.error == '\0' && restarter.lacks_room
-                             ? "The agent starts it when its disk has 32 MB free."
-                             : restarter.error;
-    return json_pack("{s:s, s:o*, s:o*}", "state", state, "reason", json_printable(reason), "unit",
-                     json_printable(config->service));
+    (void)text_format(server->unit, sizeof server->unit, "%s",
+                      server->state != SERVER_AS_USUAL ? config->service : "");
 }

@@ -19,9 +19,8 @@ void revocations_load(const struct agent_config *config)
     json_decref(list);
 }
 
-void revocations_hear_controller(const struct agent_config *config, const json_t *view)
+void revocations_hear_leader(const struct agent_config *config, json_t *list)
 {
-    json_t *list = json_object_get(view, "revoked");
     if (!revoked_is_list(list) || !revoked_replace(list)) {
         return;
     }

@@ -9,7 +9,7 @@
 
 void revocations_load(const struct agent_config *config);
 
-/* The arguments of a `status` request. An older controller sends no list, which changes nothing. */
-void revocations_hear_controller(const struct agent_config *config, const json_t *view);
+/* From the leader's orders. An older controller sends no list, which changes nothing. */
+void revocations_hear_leader(const struct agent_config *config, json_t *list);
 
 #endif

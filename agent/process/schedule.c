@@ -7,11 +7,11 @@
 #include "agent/process/parts.h"
 #include "agent/process/passwords.h"
 
-static void on_peer(const char *name, const json_t *report)
+static void on_peer(const char *name, const struct peer_report *report)
 {
     if (health_hear_peer(name, report)) {
         old_lookup_hear_peer(name, report);
-        pool_sizer_hear_peer(name, report);
+        pool_sizer_hear_peer(name, report->pools);
     }
 }
 

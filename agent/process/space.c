@@ -90,14 +90,15 @@ bool space_is_below(uint64_t bytes)
            (disks.wal.is_known && disks.wal.free_bytes < bytes);
 }
 
-json_t *space_describe(void)
+void space_describe(struct disk_status *ret_status)
 {
     const struct disks disks = exchange();
-    return !disks.data.is_known
-               ? NULL
-               : json_pack(
-                     "{s:I, s:I, s:I, s:I}", "free_bytes", (json_int_t)disks.data.free_bytes, "total_bytes",
-                     (json_int_t)disks.data.total_bytes, "full_ms", (json_int_t)disks.full_ms,
-                     "wal_free_bytes",
-                     (json_int_t)(disks.wal.free_bytes != 0 ? disks.wal.free_bytes : disks.wal.is_known));
+    if (disks.data.is_known) {
+        *ret_status = (struct disk_status){.free_bytes = disks.data.free_bytes,
+                                           .total_bytes = disks.data.total_bytes,
+                                           .wal_free_bytes = disks.wal.free_bytes != 0 ? disks.wal.free_bytes
+                                                                                       : disks.wal.is_known,
+                                           .is_timed = true,
+                                           .full_ms = disks.full_ms};
+    }
 }

@@ -287,17 +287,16 @@ pid_t archiver_suspect(const struct agent_config *config, const char *data, char
     return archiver;
 }
 
-json_t *archiver_describe_suspects(const struct agent_config *config)
+void archiver_describe_suspects(const struct agent_config *config, struct suspect_status *ret_status)
 {
-    enum { NAMED_MAX = 16 };
     struct names names;
     if (!directory_list(SUSPECT_PATH(config), &names) || names.n == 0) {
-        return NULL;
+        return;
     }
-    json_t *files = json_array();
-    for (size_t i = 0; i < names.n && i < NAMED_MAX; i++) {
-        (void)json_array_append_new(files, json_printable(names.list[i]));
+    for (size_t i = 0; i < names.n && i < SUSPECTS_LISTED_MAX; i++) {
+        (void)text_format(ret_status->files[ret_status->n_files++], sizeof *ret_status->files, "%s",
+                          names.list[i]);
     }
     names_release(&names);
-    return json_pack("{s:o*, s:o}", "directory", json_printable(SUSPECT_PATH(config)), "files", files);
+    (void)text_format(ret_status->directory, sizeof ret_status->directory, "%s", SUSPECT_PATH(config));
 }

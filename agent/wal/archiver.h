@@ -10,6 +10,7 @@
 #include <sys/types.h>
 
 #include "agent/worker/job.h"
+#include "cluster/agent_messages.h"
 
 enum {
     ARCHIVER_PATIENCE_MS = 40000, /* For one file. */
@@ -33,8 +34,8 @@ bool archiver_await(const struct agent_config *config, const char *data, uint64_
 pid_t archiver_suspect(const struct agent_config *config, const char *data,
                        char ret_file[ARCHIVER_FILE_SIZE]);
 
-/* For the answer to `status`: {"directory": …, "files": […]}, or NULL if no file is suspect. */
-json_t *archiver_describe_suspects(const struct agent_config *config);
+/* For the answer to `status`, which is all zeroes before. */
+void archiver_describe_suspects(const struct agent_config *config, struct suspect_status *ret_status);
 
 /* Before clients are held for a switchover or restart: holds it, and waits for half of the timeout. With
  * "waits" in the result, asking again is worthwhile. */

@@ -9,7 +9,6 @@
 #include "agent/discarded/waldump.h"
 #include "agent/health/http.h"
 #include "agent/health/patroni.h"
-#include "agent/health/routing.h"
 #include "agent/local_pooler.h"
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/routes.h"
@@ -28,6 +27,7 @@
 #include "cluster/permission.h"
 #include "tests/fuzz/fuzz.h"
 #include "vip/neighbors.h"
+#include "tests/unit/agent/hearing.h"
 
 static const struct agent_config config = {
     .cluster = "main", .node = "pg1", .n_tags = 1, .tags = {"site=east"}};
@@ -44,7 +44,7 @@ static void read_http(const char *bytes, size_t length)
     assert(http_request_feed(&whole, bytes, length) == is_complete && whole.error == split.error);
     if (is_complete && whole.error == 0) {
         assert(strcmp(whole.target, split.target) == 0);
-        assert(routing_answer(&standby, whole.target, 1) != 200 || !starts_with(whole.target, "/primary"));
+        assert(answer_check(&standby, whole.target, 1) != 200 || !starts_with(whole.target, "/primary"));
     }
 }
 
@@ -58,18 +58,23 @@ static bool on_message(void *data, json_t *message)
         assert(!revoked_replace(revoked) && revoked_until_s("pg2") >= 0);
     }
     if (json_object_get(message, "settled") != NULL) {
-        routing_hear_controller(routing, message, 1);
+        hear_message(routing, NULL, message, 1);
     } else {
-        routing_hear_peer(routing, "pg2", message, 1);
+        hear_message(routing, "pg2", message, 1);
     }
+    struct agent_status status;
+    fields_read(&agent_status_schema, message, &status);
+    json_t *encoded = fields_encode(&agent_status_schema, &status);
+    assert(fields_decode(&agent_status_schema, encoded, &status, &(struct error){0}) == ERR_OK);
+    json_decref(encoded);
     assert(!routing_is_primary(routing, 1));
     json_t *cluster = patroni_show(routing, "/cluster", 1, 1), *node = patroni_show(routing, "/", 1, 1);
     assert(json_array_size(json_object_get(cluster, "members")) > 0 && node != NULL);
     json_decref(cluster);
     json_decref(node);
-    json_t *saved = routing_save(routing);
-    routing_load(&loaded, saved);
-    json_t *again = routing_save(&loaded);
+    json_t *saved = save_memory(routing);
+    load_memory(&loaded, saved);
+    json_t *again = save_memory(&loaded);
     assert(json_equal(saved, again));
     json_decref(saved);
     json_decref(again);

@@ -3,6 +3,7 @@ cut."""
 import concurrent.futures
 import contextlib
 import json
+import re
 import threading
 
 import psycopg2
@@ -108,9 +109,9 @@ def test_a_delay_ends_although_the_agent_hangs(lab):
     site.client(direct=True)
     db1.run("pgregent pause --reason test")
     with site.cut_off(db1):
-        wait_for(lambda: "drop" in db1.run("nft list ruleset"), "new connections are delayed")
+        wait_for(lambda: re.search("syn.*drop", db1.run("nft list ruleset")), "new connections are delayed")
         db1.run("systemctl kill --kill-whom=main --signal=STOP pgregent-agent")
-    assert "drop" in db1.run("nft list ruleset")
+    assert re.search("syn.*drop", db1.run("nft list ruleset"))
     wait_for(lambda: ask(site.application, with_hosts(site.dsn, [db1]), "SELECT true"), "a new connection", 15)
     db1.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
 

@@ -214,11 +214,15 @@ class Machine(Queries):
         self.version, self.bin = str(version), f"/usr/lib/postgresql/{version}/bin"
         self._home, self._log = "/var/lib/postgresql", f"/var/log/postgresql/postgresql-{version}-main.log"
 
+    @property
+    def cgroup(self):
+        return guard.cgroups() / f"{self.host.lab.name}.{self.name}"
+
     def power_on(self):
         """Returns at once. The next command waits for the boot."""
         self._boots += 1
         self.is_on = True
-        group = guard.cgroups() / f"{self.host.lab.name}.{self.name}" / f"boot{self._boots}"
+        group = self.cgroup / f"boot{self._boots}"
         group.mkdir(parents=True)
         mounts = self._mounts + [f"mount --bind {source} .{path}" for path, source in self._added_mounts.items()]
         script = BOOT.format(place=self._place, checkout=ROOT, powers=FOREIGN_POWERS, mounts="\n".join(mounts))

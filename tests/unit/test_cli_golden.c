@@ -330,7 +330,7 @@ static int set_up_installation(void **state)
         agents.contacts[node] =
             (struct contact){.watch = &agents,
                              .has_answered = true,
-                             .news = {.pooler = POOLER_OPEN, .unit = "postgresql@18-main"}};
+                             .status = {.pooler.state = POOLER_OPEN, .server.unit = "postgresql@18-main"}};
         (void)memcpy(agents.contacts[node].name, spec->name, NAME_SIZE);
     }
     world->report = report_installation;
@@ -398,7 +398,7 @@ static void test_lost_pooler(void **state)
                                    .code = REASON_HOOK_CHECK_FAILED,
                                    .subject = "pgbouncer@c3",
                                    .what = "hook pgbouncer@c3: cannot log in to PgBouncer's console"};
-    agents.contacts[PG3].news.pooler = POOLER_DOWN;
+    agents.contacts[PG3].status.pooler.state = POOLER_DOWN;
     fail_pooler(PG3, PATH_CLOSED, "connecting to 10.0.0.13:6432: connection refused");
     record->ledger[record->n_ledger++] =
         (struct hook_result){.name = "pgbouncer@c3",
@@ -456,7 +456,7 @@ static void test_blocked_by_stopped_standby(void **state)
 {
     struct world *world = *state;
     world_see(world, PG3, VERDICT_DOWN, LSN);
-    agents.contacts[PG3].news.server = SERVER_STOPPED;
+    agents.contacts[PG3].status.server.state = SERVER_STOPPED;
     power_off(world, PG1);
     world_stream(world, 0);
     for (uint32_t node = 0; node < NODES; node++) { /* They are not tested while the primary is down. */

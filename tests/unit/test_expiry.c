@@ -24,7 +24,7 @@ static struct reconciler_report report_of(json_t *certificates)
     static struct contact contact = {.name = "db2"};
     struct reconciler_report report;
     json_t *result = json_pack("{s:o*}", "certificates", certificates);
-    news_read(&contact, result, 0);
+    contact_read_status(&contact, result, 0);
     json_decref(result);
     report_init(&report);
     expiry_report(&contact, &report);

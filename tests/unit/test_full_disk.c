@@ -13,9 +13,9 @@ static uint64_t hear(struct contact *contact, int free_bytes, json_t *full_ms, u
 {
     json_t *result = json_pack("{s:{s:i, s:i, s:o*}}", "disk", "free_bytes", free_bytes, "total_bytes",
                                1 << 30, "full_ms", full_ms);
-    news_read(contact, result, now_ms);
+    contact_read_status(contact, result, now_ms);
     json_decref(result);
-    return contact->news.full_ms;
+    return contact->status.disk.full_ms;
 }
 
 static void test_a_new_leader_goes_by_the_agents_time(void **state)

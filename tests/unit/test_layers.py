@@ -19,6 +19,7 @@ LAYERS = [
     "setup/pooler setup/patroni setup/succession",
     "setup/services",
     "setup/survey setup/container setup/leave health hooks agent",
+    "agent/routing",
     "agent/barrier agent/health agent/worker agent/supervisor cli controller/core",
     "agent/wal",
     "agent/repository",

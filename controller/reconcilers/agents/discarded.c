@@ -11,7 +11,7 @@ enum {
     REPORTS_MAX = 2 * HISTORY_MAX,
     RELATIONS_MAX = 16,
     TEXT_MOST = 400,
-    SAVE_EVERY_MS = 1000, /* Until the memo has the news. */
+    SAVE_EVERY_MS = 1000, /* Until the memo has the reports. */
 };
 
 static json_t *copy_members(const json_t *from, const char *const *keys)
@@ -87,17 +87,17 @@ static void merge_reports(json_t *reports, const char *node, const json_t *told)
 void discarded_tick(struct watch *watch, const struct core *core)
 {
     const struct reconciler_host *host = watch->host;
-    if (!watch->has_discarded_news || uv_now(host->loop) < watch->discarded_due_ms ||
+    if (!watch->has_new_discards || uv_now(host->loop) < watch->discarded_due_ms ||
         record_is_unsettled(&core->record)) {
         return;
     }
     const json_t *memo = host->memo(host->data, core->cluster, DISCARDED_MEMO);
     json_t *reports = json_is_array(memo) ? json_deep_copy(memo) : json_array();
     for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
-        merge_reports(reports, contact->name, contact->discarded);
+        merge_reports(reports, contact->name, contact->status.discarded);
     }
     if (json_array_size(reports) == 0 || json_equal(reports, memo)) {
-        watch->has_discarded_news = false;
+        watch->has_new_discards = false;
         json_decref(reports);
         return;
     }
@@ -120,7 +120,7 @@ void discarded_report(const struct watch *watch, const struct core *core, struct
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
-        if (contact->has_answered && contact->discarded == NULL) {
+        if (contact->has_answered && contact->status.discarded == NULL) {
             (void)snprintf(message, sizeof message, "the agent of %s is too old for rejoin.on_loss: hold",
                            contact->name);
             problem_list_add(report->problems, REPORT_WARNING, contact->name,

@@ -40,7 +40,7 @@ static uint64_t now_of(const struct watch *watch)
     return uv_now(watch->host->loop);
 }
 
-static bool has_news(const struct contact *contact)
+static bool is_heard(const struct contact *contact)
 {
     return *contact->name != '\0' && now_of(contact->watch) - contact->heard_ms <= SILENT_MS;
 }
@@ -169,9 +169,10 @@ static void attend_stop(struct contact *contact, const struct core *core, uint32
 
 static bool has_room(const struct contact *contact)
 {
-    const struct news *news = &contact->news;
-    return has_news(contact) && news->total_bytes != 0 &&
-           (news->free_bytes >= ROOM_BYTES || news->free_bytes >= news->total_bytes / 10);
+    const struct agent_status *status = &contact->status;
+    return is_heard(contact) && status->disk.total_bytes != 0 &&
+           (status->disk.free_bytes >= ROOM_BYTES ||
+            status->disk.free_bytes >= status->disk.total_bytes / 10);
 }
 
 /* By a failover, because a switchover has to write on the old primary. Only where that would be automatic. */
@@ -180,7 +181,7 @@ static void evacuate(struct watch *watch, const struct core *core)
     const struct contact *primary = &watch->contacts[core->record.primary];
     uint64_t now = now_of(watch);
     char why[TEXT_SIZE];
-    if (!has_news(primary) || primary->news.full_ms < FULL_DISK_WAIT_MS || watch->move != NULL ||
+    if (!is_heard(primary) || primary->status.disk.full_ms < FULL_DISK_WAIT_MS || watch->move != NULL ||
         now < watch->evacuation_due_ms || record_is_unsettled(&core->record) ||
         !core_failover_ready(core, why, sizeof why)) {
         return;
@@ -207,14 +208,14 @@ void handover_tick(struct watch *watch, const struct core *core)
     nodeset stopping = 0, waiting = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct contact *contact = &watch->contacts[i];
-        enum server_state state = has_news(contact) ? contact->news.server : SERVER_AS_USUAL;
+        enum server_state state = is_heard(contact) ? contact->status.server.state : SERVER_AS_USUAL;
         stopping |= state == SERVER_STOPPING || state == SERVER_STOPPED ? NODE_BIT(i) : 0;
         waiting |= state == SERVER_STOPPING ? NODE_BIT(i) : 0;
         if (state != SERVER_STOPPING) {
             contact->stop.postmaster = 0;
             *contact->stop.answer = '\0';
-        } else if (contact->stop.postmaster != contact->news.postmaster) {
-            contact->stop = (struct stop){.postmaster = contact->news.postmaster,
+        } else if (contact->stop.postmaster != contact->status.server.postmaster) {
+            contact->stop = (struct stop){.postmaster = contact->status.server.postmaster,
                                           .begun_ms = now_of(watch),
                                           .due_ms = now_of(watch) + OTHERS_MS,
                                           .recovery_id = core->record.recovery.id};

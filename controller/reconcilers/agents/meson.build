@@ -1,3 +1,8 @@
-agents = static_library('agents', 'discarded.c', 'expiry.c', 'handover.c', 'news.c', 'reconciler.c', 'report.c',
-  'takeover.c', 'vip.c', dependencies: [admission_dep, hooks_dep, reconcile_dep])
-agents_dep = declare_dependency(link_with: agents, dependencies: [admission_dep, hooks_dep, reconcile_dep])
+# Apart, because the simulator links it too.
+orders = static_library('orders', 'orders.c', dependencies: [agent_messages_dep, core_dep])
+orders_dep = declare_dependency(link_with: orders, dependencies: [agent_messages_dep, core_dep])
+
+agents_needs = [admission_dep, hooks_dep, orders_dep, reconcile_dep]
+agents = static_library('agents', 'discarded.c', 'expiry.c', 'handover.c', 'reconciler.c', 'report.c', 'status.c',
+  'takeover.c', 'vip.c', dependencies: agents_needs)
+agents_dep = declare_dependency(link_with: agents, dependencies: agents_needs)

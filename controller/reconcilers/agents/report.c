@@ -16,25 +16,25 @@ enum {
 
 static void report_progress(const struct contact *contact, struct reconciler_report *report)
 {
-    report_node_member(report, contact->name, "progress", json_deep_copy(contact->progress));
+    report_node_member(report, contact->name, "progress", json_deep_copy(contact->status.progress));
     report_gauge(report, "pgregent_repair_bytes", "Bytes that the running rewind or clone has copied.",
                  json_pack("{s:s}", "node", contact->name),
-                 (double)json_count_at(contact->progress, "bytes"));
+                 (double)json_count_at(contact->status.progress, "bytes"));
     report_gauge(report, "pgregent_repair_total_bytes",
                  "Bytes that the node's repair has to copy; 0 if that is not known.",
                  json_pack("{s:s}", "node", contact->name),
-                 (double)json_count_at(contact->progress, "total_bytes"));
+                 (double)json_count_at(contact->status.progress, "total_bytes"));
 }
 
 static void report_disk(const struct contact *contact, struct reconciler_report *report)
 {
-    if (contact->news.total_bytes != 0) {
+    if (contact->status.disk.total_bytes != 0) {
         report_gauge(report, "pgregent_node_disk_free_bytes",
                      "Free space on the disk of the node's data directory.",
-                     json_pack("{s:s}", "node", contact->name), (double)contact->news.free_bytes);
+                     json_pack("{s:s}", "node", contact->name), (double)contact->status.disk.free_bytes);
         report_gauge(report, "pgregent_node_disk_size_bytes",
                      "The size of the disk of the node's data directory.",
-                     json_pack("{s:s}", "node", contact->name), (double)contact->news.total_bytes);
+                     json_pack("{s:s}", "node", contact->name), (double)contact->status.disk.total_bytes);
     }
 }
 
@@ -56,25 +56,26 @@ static void report_unreachable(const struct node_spec *spec, unsigned port, stru
 static void report_server(const struct contact *contact, const struct core *core, uint32_t node,
                           struct reconciler_report *report)
 {
-    const struct news *news = &contact->news;
-    const char *name = contact->name, *error = *news->server_error != '\0' ? news->server_error : NULL;
-    const char *start = *news->unit != '\0'   ? PHRASE("run \"systemctl start %s\" on its host", news->unit)
+    const struct agent_status *status = &contact->status;
+    const char *name = contact->name, *error = *status->server.reason != '\0' ? status->server.reason : NULL;
+    const char *start = *status->server.unit != '\0'
+                            ? PHRASE("run \"systemctl start %s\" on its host", status->server.unit)
                         : container_is_here() ? "restart its container"
                                               : "start it with pg_ctl";
     const bool is_astray =
-        news->astray_since_ms != 0 && contact->heard_ms >= news->astray_since_ms + ASTRAY_AFTER_MS;
-    if (is_astray && news->port != 0) {
-        report_unreachable(&core->record.nodes[node].spec, news->port, report);
-    } else if (is_astray && *news->vacant != '\0') {
+        contact->since.astray_ms != 0 && contact->heard_ms >= contact->since.astray_ms + ASTRAY_AFTER_MS;
+    if (is_astray && status->port != 0) {
+        report_unreachable(&core->record.nodes[node].spec, status->port, report);
+    } else if (is_astray && *status->vacant != '\0') {
         problem_list_add(
             report->problems, REPORT_ERROR, name,
             PROBLEM(.code = "data_directory_moved", .subject = name,
                     .message = PHRASE("PostgreSQL on %s does not run in %s, where its agent expects it", name,
-                                      news->vacant),
+                                      status->vacant),
                     .detail = "The agent cannot stop, start or repair the node.",
                     .hint =
                         "On that host, repeat \"pgregent init\" or \"pgregent join\" without arguments. If it was set up by hand, correct postgres.data_dir in agent.yaml."));
-    } else if (news->server == SERVER_STOPPED && !core->record.paused) {
+    } else if (status->server.state == SERVER_STOPPED && !core->record.paused) {
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = REASON_SERVER_STOPPED, .subject = name,
@@ -82,7 +83,7 @@ static void report_server(const struct contact *contact, const struct core *core
                     .detail =
                         "pgregent does not start a server whose unit an operator or a package script has stopped.",
                     .hint = PHRASE("When the work is done, %s.", start)));
-    } else if (news->server >= SERVER_CRASHED && error != NULL &&
+    } else if (status->server.state >= SERVER_CRASHED && error != NULL &&
                core->record.nodes[node].duty == DUTY_NONE) {
         problem_list_add(
             report->problems, REPORT_ERROR, name,
@@ -91,7 +92,7 @@ static void report_server(const struct contact *contact, const struct core *core
                     .detail = error,
                     .hint = PHRASE("Remove the cause, then %s. The agent tries three times in ten minutes.",
                                    start)));
-    } else if (news->server == SERVER_FAILED) {
+    } else if (status->server.state == SERVER_FAILED) {
         problem_list_add(
             report->problems, REPORT_ERROR, name,
             PROBLEM(.code = REASON_SERVER_KEEPS_CRASHING, .subject = name,
@@ -100,7 +101,7 @@ static void report_server(const struct contact *contact, const struct core *core
                         "The agent has started it three times in ten minutes, and waits before the next time.",
                     .hint = PHRASE("Find the cause in its log, then %s.", start)));
     }
-    if (news->full_since_ms != 0) {
+    if (contact->since.full_ms != 0) {
         problem_list_add(
             report->problems, node == core->record.primary ? REPORT_ERROR : REPORT_WARNING, name,
             PROBLEM(.code = REASON_DISK_FULL, .subject = name,
@@ -115,17 +116,17 @@ static void report_server(const struct contact *contact, const struct core *core
 
 static void report_pooler(const struct contact *contact, struct reconciler_report *report)
 {
-    const struct news *news = &contact->news;
-    const char *name = contact->name, *reason = *news->pooler_reason != '\0' ? news->pooler_reason : NULL;
-    if (news->pooler != POOLER_UNGUARDED) {
+    const struct agent_status *status = &contact->status;
+    const char *name = contact->name, *reason = *status->pooler.reason != '\0' ? status->pooler.reason : NULL;
+    if (status->pooler.state != POOLER_UNGUARDED) {
         report_gauge(report, "pgregent_pooler_open",
                      "1 if the PgBouncer that the node's agent guards is running.",
-                     json_pack("{s:s}", "node", name), news->pooler == POOLER_OPEN);
+                     json_pack("{s:s}", "node", name), status->pooler.state == POOLER_OPEN);
     }
-    if (uv_now(contact->watch->host->loop) - news->pooler_since_ms < UNIT_RESTART_MS) {
+    if (uv_now(contact->watch->host->loop) - contact->since.pooler_ms < UNIT_RESTART_MS) {
         return;
     }
-    if (news->pooler == POOLER_CLOSED) {
+    if (status->pooler.state == POOLER_CLOSED) {
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = REASON_POOLER_CLOSED, .subject = name,
@@ -134,7 +135,7 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
                     .hint =
                         "It opens by itself when its route is right. Check that pgregentd runs on its host, can "
                         "write to its disk, and reaches the other hosts."));
-    } else if (news->pooler == POOLER_DOWN) {
+    } else if (status->pooler.state == POOLER_DOWN) {
         problem_list_add(
             report->problems, REPORT_WARNING, name,
             PROBLEM(.code = REASON_POOLER_DOWN, .subject = name,
@@ -150,9 +151,21 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
 
 static void report_barrier(const struct contact *contact, struct reconciler_report *report)
 {
-    const struct news *news = &contact->news;
-    if (*news->barrier_failure == '\0' ||
-        uv_now(contact->watch->host->loop) - news->barrier_since_ms < UNIT_RESTART_MS) {
+    const struct agent_status *status = &contact->status;
+    if (status->barrier.refuses_for_full_server) {
+        const struct problem full = PROBLEM(
+                .code = "standby_full", .subject = contact->name,
+                .message =
+                    PHRASE("the standby %s has no free connections, and sends new clients to their next host",
+                           contact->name),
+                .detail = "Open sessions go on. Connections from the cluster's hosts are not refused.",
+                .hint =
+                    "On its host, find the sessions in pg_stat_activity and end some, or raise max_connections.");
+        problem_list_add(report->problems, REPORT_WARNING, contact->name, full);
+        report_finding(report, REPORT_WARNING, full);
+    }
+    if (*status->barrier.failure == '\0' ||
+        uv_now(contact->watch->host->loop) - contact->since.barrier_ms < UNIT_RESTART_MS) {
         return;
     }
     const struct problem problem =
@@ -160,7 +173,7 @@ static void report_barrier(const struct contact *contact, struct reconciler_repo
                 .message = PHRASE(
                     "the barrier on %s does not work, so direct clients can hang there after a failover",
                     contact->name),
-                .detail = news->barrier_failure,
+                .detail = status->barrier.failure,
                 .hint = "See \"systemctl status pgregent-barrier\" on its host, remove the cause, and run "
                         "\"systemctl restart pgregent-barrier\".");
     problem_list_add(report->problems, REPORT_WARNING, contact->name, problem);
@@ -172,8 +185,9 @@ static void report_findings(const struct watch *watch, struct reconciler_report 
 {
     json_t *told = json_object();
     for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
-        for (size_t i = 0; contact->has_answered && i < json_array_size(contact->findings); i++) {
-            struct problem problem = problem_decode(json_array_get(contact->findings, i));
+        for (size_t i = 0; contact->has_answered && i < json_array_size(contact->status.pooler.findings);
+             i++) {
+            struct problem problem = problem_decode(json_array_get(contact->status.pooler.findings, i));
             problem.subject = contact->name;
             if (json_object_get(told, problem.message) == NULL) {
                 report_finding(report, REPORT_WARNING, problem);
@@ -189,19 +203,27 @@ static void report_findings(const struct watch *watch, struct reconciler_report 
 
 static void report_suspects(const struct contact *contact, struct reconciler_report *report)
 {
-    const struct news *news = &contact->news;
-    if (*news->suspects != '\0') {
+    const struct suspect_status *suspect = &contact->status.suspect;
+    char files[REASON_SIZE / 2] = "";
+    for (const char(*name)[64] = suspect->files; name < suspect->files + suspect->n_files; name++) {
+        const size_t used = strlen(files);
+        if ((*name)[strspn(*name, "0123456789ABCDEF.abchikloprstuy")] == '\0' &&
+            used + strlen(*name) + strlen(", ") < sizeof files) {
+            (void)text_format(files + used, sizeof files - used, "%s%s", used > 0 ? ", " : "", *name);
+        }
+    }
+    if (*files != '\0') {
         problem_list_add(
             report->problems, REPORT_WARNING, contact->name,
             PROBLEM(.code = "archive_file_suspect", .subject = contact->name,
-                    .message = PHRASE("the WAL archive may have only a part of %s", news->suspects),
+                    .message = PHRASE("the WAL archive may have only a part of %s", files),
                     .detail =
                         PHRASE("archive_command did not finish in time at a shutdown of %s, and was killed.",
                                contact->name),
                     .hint = PHRASE(
                         "Compare the archived file with its copy in %s on that host, and replace it if they "
                         "differ. Then delete the copy.",
-                        news->suspect_directory)));
+                        suspect->directory)));
     }
 }
 
@@ -224,13 +246,14 @@ static json_t *show_state(const char *state, const char *reason)
 
 static json_t *show_agent(const struct contact *contact)
 {
-    const struct news *news = contact->has_answered ? &contact->news : &(const struct news){0};
-    json_t *vip = show_state(vip_state_names[news->vip.state], news->vip.reason);
-    (void)json_object_set_new(vip, "address", json_string(news->vip.address));
+    const struct agent_status *status =
+        contact->has_answered ? &contact->status : &(const struct agent_status){0};
+    json_t *vip = show_state(vip_state_names[status->vip.state], status->vip.reason);
+    (void)json_object_set_new(vip, "address", json_string(status->vip.address));
     return json_pack("{s:b, s:s?, s:o*, s:o*, s:o*}", "reachable", contact->has_answered, "version",
-                     *contact->version != '\0' ? contact->version : NULL, "server",
-                     show_state(server_state_names[news->server], news->server_error), "pooler",
-                     show_state(pooler_state_names[news->pooler], news->pooler_reason), "vip", vip);
+                     *contact->status.version != '\0' ? contact->status.version : NULL, "server",
+                     show_state(server_state_names[status->server.state], status->server.reason), "pooler",
+                     show_state(pooler_state_names[status->pooler.state], status->pooler.reason), "vip", vip);
 }
 
 bool watch_find_lockout(const struct watch *watch, const struct core *core, struct kept_problem *ret_why)
@@ -241,7 +264,7 @@ bool watch_find_lockout(const struct watch *watch, const struct core *core, stru
         return false;
     }
     const struct contact *contact = &watch->contacts[record->primary];
-    if (!contact->has_answered || !contact->news.is_locked_out) {
+    if (!contact->has_answered || !contact->status.is_locked_out) {
         return false;
     }
     problem_keep(
@@ -273,7 +296,7 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
         report_node_member(report, contact->name, "agent", show_agent(contact));
         report_gauge(report, "pgregent_agent_up", "1 if the leader reaches the node's agent.",
                      json_pack("{s:s}", "node", contact->name), contact->has_answered);
-        if (contact->progress != NULL) {
+        if (contact->status.progress != NULL) {
             report_progress(contact, report);
         }
         if (contact->has_answered) {

@@ -21,12 +21,12 @@ static const json_t *read_memo(const struct watch *watch, const struct core *cor
     return watch->host->memo(watch->host->data, core->cluster, TAKEOVER_MEMO);
 }
 
-void takeover_tell(const struct watch *watch, const struct core *core, json_t *view)
+void takeover_tell(const struct watch *watch, const struct core *core, struct leader_orders *orders)
 {
     const bool is_over = is_ruled_out(watch, core);
     const char *node = nodes_find_taken_over(core, watch->group, read_memo(watch, core));
-    (void)json_object_set_new(view, "taken_over", json_boolean(node != NULL && !is_over));
-    (void)json_object_set_new(view, "no_takeover", json_boolean(is_over));
+    orders->is_taken_over = node != NULL && !is_over;
+    orders->has_no_takeover = is_over;
 }
 
 void takeover_tick(struct watch *watch, const struct core *core)

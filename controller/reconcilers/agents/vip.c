@@ -6,11 +6,9 @@
 
 enum { MOVE_MS = 5000 }; /* A move, or a restart of pgregent-vip, is over sooner. */
 
-const char *const vip_state_names[] = {"", "held", "ready", "outside", "unavailable", NULL};
-
 static bool is_holder(const struct contact *contact)
 {
-    return contact->has_answered && contact->news.vip.state == VIP_HELD;
+    return contact->has_answered && contact->status.vip.state == VIP_HELD;
 }
 
 /* That of the primary, or else of a holder, or else of any node; NULL if none has one. A silent agent's last word
@@ -20,15 +18,15 @@ static const char *find_address(const struct watch *watch)
     const struct contact *found = NULL;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct contact *contact = &watch->contacts[i];
-        if (*contact->name == '\0' || contact->news.vip.state == VIP_NONE) {
+        if (*contact->name == '\0' || contact->status.vip.state == VIP_NONE) {
             continue;
         }
         if (i == watch->vip_primary) {
-            return contact->news.vip.address;
+            return contact->status.vip.address;
         }
         found = found == NULL || is_holder(contact) ? contact : found;
     }
-    return found == NULL ? NULL : found->news.vip.address;
+    return found == NULL ? NULL : found->status.vip.address;
 }
 
 void vip_tick(struct watch *watch, const struct core *core, uint64_t now_ms)
@@ -48,7 +46,7 @@ void vip_tick(struct watch *watch, const struct core *core, uint64_t now_ms)
 static void report_node(const struct contact *contact, const char *address, bool is_lasting,
                         struct reconciler_report *report)
 {
-    const struct vip_news *vip = &contact->news.vip;
+    const struct vip_status *vip = &contact->status.vip;
     const char *name = contact->name;
     const char *setup =
         PHRASE("Run \"pgregent init\" or \"pgregent join\" again on each host, with the same --vip. "
@@ -89,12 +87,12 @@ static void report_node(const struct contact *contact, const char *address, bool
 
 static const char *explain(const struct contact *primary)
 {
-    return !primary->has_answered                       ? "its agent is unreachable"
-           : primary->news.vip.state == VIP_NONE        ? "it is not set up for that"
-           : primary->news.vip.state == VIP_OUTSIDE     ? "it is in another subnet"
-           : primary->news.vip.state == VIP_UNAVAILABLE ? primary->news.vip.reason
-           : primary->news.pooler != POOLER_OPEN        ? "it has no open PgBouncer, or cannot commit"
-                                                        : "it cannot commit";
+    return !primary->has_answered                         ? "its agent is unreachable"
+           : primary->status.vip.state == VIP_NONE        ? "it is not set up for that"
+           : primary->status.vip.state == VIP_OUTSIDE     ? "it is in another subnet"
+           : primary->status.vip.state == VIP_UNAVAILABLE ? primary->status.vip.reason
+           : primary->status.pooler.state != POOLER_OPEN  ? "it has no open PgBouncer, or cannot commit"
+                                                          : "it cannot commit";
 }
 
 static void report_place(const struct watch *watch, const char *address, struct reconciler_report *report)
@@ -109,7 +107,7 @@ static void report_place(const struct watch *watch, const char *address, struct 
                                  .hint = "Correct that, or switch over to a host in the address's subnet."));
     }
     for (const struct contact *contact = watch->contacts; contact < watch->contacts + NODES_MAX; contact++) {
-        if (contact != primary && is_holder(contact) && strcmp(contact->news.vip.address, address) == 0) {
+        if (contact != primary && is_holder(contact) && strcmp(contact->status.vip.address, address) == 0) {
             problem_list_add(
                 report->problems, REPORT_WARNING, contact->name,
                 PROBLEM(.code = "vip_misplaced", .subject = contact->name,
@@ -134,7 +132,7 @@ void vip_report(const struct watch *watch, uint64_t now_ms, struct reconciler_re
         if (*contact->name != '\0' && contact->has_answered) {
             report_gauge(report, "pgregent_vip_held", "1 if the node's host has the virtual address.",
                          json_pack("{s:s}", "node", contact->name), is_holder(contact));
-            report_node(contact, address, now_ms - contact->news.vip.since_ms >= MOVE_MS, report);
+            report_node(contact, address, now_ms - contact->since.vip_ms >= MOVE_MS, report);
         }
     }
     if (watch->vip_primary < NODES_MAX && now_ms - watch->vip_since_ms >= MOVE_MS) {

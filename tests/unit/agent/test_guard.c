@@ -1,4 +1,4 @@
-/* The guard of the PgBouncer on pg1, in a cluster with pg2 and pg3, and the files that it reads. */
+/* The agent's decision on pg1, in a cluster with pg2 and pg3, and the files that it reads. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -7,20 +7,20 @@
 
 #include "agent/barrier/sockets.h"
 #include "agent/files.h"
-#include "agent/health/guard.h"
 #include "agent/pooler/routes.h"
+#include "tests/unit/agent/hearing.h"
 
 #define PEERS                                                                                                \
     "'peers': [{'name': 'pg1', 'address': 'a:1', 'server': 'a 5432'}, {'name': 'pg2', 'address': 'b:1', 'server': 'b 5432'}, {'name': 'pg3', 'address': 'c:1', 'server': 'c 5432'}]"
 #define LEADER(primary, epoch)                                                                               \
     "{'settled': true, 'primary_up': true, 'primary': '" primary "', 'epoch': " #epoch "}"
-#define PRIMARY(epoch) "{'writable': true, 'primary': true, 'epoch': " #epoch "}"
+#define PRIMARY(epoch) "{'writable': true, 'primary': true, 'standbys': {'pg1': 'quorum'}, 'epoch': " #epoch "}"
 #define STANDBY(epoch) "{'epoch': " #epoch "}"
 
 static struct agent_config config = {.cluster = "main", .node = "pg1"};
 static struct routing routing;
-static struct guard guard, direct;
-static struct guard_facts facts;
+static struct decision decision;
+static struct host_facts facts;
 static uint64_t now_ms;
 /* What each repeats every second; NULL: it is silent. */
 static const char *leader, *pg2, *pg3;
@@ -40,25 +40,22 @@ static json_t *parse(const char *text)
 static void hear(const char *peer, const char *text)
 {
     json_t *message = text == NULL ? NULL : parse(text);
-    if (message != NULL && peer == NULL) {
-        routing_hear_controller(&routing, message, now_ms);
-    } else if (message != NULL) {
-        routing_hear_peer(&routing, peer, message, now_ms);
+    if (message != NULL) {
+        hear_message(&routing, peer, message, now_ms);
     }
     json_decref(message);
 }
 
-static enum guard_state after(uint64_t ms)
+static enum port_state after(uint64_t ms)
 {
     for (uint64_t end_ms = now_ms + ms; now_ms < end_ms;) {
         now_ms += 100;
         hear(NULL, leader);
         hear("pg2", pg2);
         hear("pg3", pg3);
-        guard_judge(&guard, &routing, &facts, now_ms);
-        guard_judge_server(&direct, &routing, facts.awake_ms, now_ms);
+        decide(&decision, &routing, &facts, now_ms);
     }
-    return guard.state;
+    return decision.pooler.state;
 }
 
 /* pg1 is the primary of epoch 5. */
@@ -68,12 +65,13 @@ static int as_primary(void **state)
     routing = (struct routing){
         .config = &config,
         .local = {.is_running = true, .epoch = 5, .acks = 1, .n_heard = 2, .n_heard_sync = 2}};
-    guard = direct = (struct guard){.state = GUARD_OPEN};
-    facts = (struct guard_facts){.route = "a 5432", .awake_ms = now_ms = 1000};
+    decision = (struct decision){.pooler.state = PORT_OPEN};
+    facts = (struct host_facts){.pooler = {.is_guarded = true, .route = "a 5432"}};
+    routing.awake_ms = now_ms = 1000;
     hear(NULL, "{" PEERS "}");
     leader = LEADER("pg1", 5);
     pg2 = pg3 = STANDBY(5);
-    return after(5000) != GUARD_OPEN;
+    return after(5000) != PORT_OPEN;
 }
 
 /* pg2 is the primary of epoch 6. */
@@ -81,11 +79,11 @@ static int as_standby(void **state)
 {
     (void)as_primary(state);
     routing.local = (struct sample){.is_running = true, .is_standby = true, .is_streaming = true, .epoch = 6};
-    facts.route = "b 5432";
+    facts.pooler.route = "b 5432";
     leader = LEADER("pg2", 6);
     pg2 = PRIMARY(6);
     pg3 = STANDBY(6);
-    return after(5000) != GUARD_OPEN;
+    return after(5000) != PORT_OPEN;
 }
 
 static void lose_standbys(void)
@@ -98,23 +96,23 @@ static void test_a_route_to_the_old_primary_closes_until_it_is_corrected(void **
     (void)state;
     lose_standbys();
     leader = LEADER("pg2", 6);
-    assert_int_equal(after(1900), GUARD_OPEN);
-    assert_int_equal(after(300), GUARD_MISROUTED);
-    assert_string_equal(guard.reason, "it leads to pg1, but the primary is pg2");
-    facts.route = "b 5432";
-    assert_int_equal(after(100), GUARD_OPEN);
+    assert_int_equal(after(1900), PORT_OPEN);
+    assert_int_equal(after(300), PORT_MISROUTED);
+    assert_string_equal(decision.pooler.reason, "it leads to pg1, but the primary is pg2");
+    facts.pooler.route = "b 5432";
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void test_a_host_that_loses_packets_needs_no_leader_to_close(void **state)
 {
     (void)as_standby(state);
     routing.loses_packets = true;
-    assert_int_equal(after(5000), GUARD_OPEN); /* The leader knows better. */
+    assert_int_equal(after(5000), PORT_OPEN); /* The leader knows better. */
     leader = NULL;
-    assert_int_equal(after(3800), GUARD_OPEN);
-    assert_int_equal(after(400), GUARD_CUT_OFF);
+    assert_int_equal(after(3800), PORT_OPEN);
+    assert_int_equal(after(400), PORT_CUT_OFF);
     routing.loses_packets = false;
-    assert_int_equal(after(100), GUARD_OPEN);
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void test_a_primary_that_loses_packets_stays_open_while_it_commits(void **state)
@@ -122,89 +120,88 @@ static void test_a_primary_that_loses_packets_stays_open_while_it_commits(void *
     (void)state;
     routing.loses_packets = true;
     leader = NULL;
-    assert_int_equal(after(10000), GUARD_OPEN);
-    assert_int_equal(direct.state, GUARD_OPEN);
+    assert_int_equal(after(10000), PORT_OPEN);
+    assert_int_equal(decision.server.state, PORT_OPEN);
     lose_standbys();
     pg2 = pg3 = STANDBY(6); /* Frozen. */
-    assert_int_equal(after(1200), GUARD_CUT_OFF);
-    assert_int_equal(direct.state, GUARD_CUT_OFF);
+    assert_int_equal(after(1200), PORT_CUT_OFF);
+    assert_int_equal(decision.server.state, PORT_CUT_OFF);
 }
 
 static void test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start(void **state)
 {
     (void)state;
     lose_standbys();
-    facts.holds_no_client = true;
+    facts.pooler.holds_no_client = true;
     leader = LEADER("pg2", 6);
-    assert_int_equal(after(900), GUARD_OPEN);
-    assert_int_equal(after(300), GUARD_MISROUTED);
+    assert_int_equal(after(900), PORT_OPEN);
+    assert_int_equal(after(300), PORT_MISROUTED);
 }
 
 static void test_no_hook_is_awaited_from_a_dead_controller(void **state)
 {
     (void)state;
-    facts.holds_no_client = facts.has_lost_controller = true;
-    assert_int_equal(after(3000), GUARD_OPEN);
+    facts.pooler.holds_no_client = facts.pooler.has_lost_controller = true;
+    assert_int_equal(after(3000), PORT_OPEN);
     lose_standbys();
     leader = LEADER("pg2", 6);
-    assert_int_equal(after(200), GUARD_MISROUTED);
+    assert_int_equal(after(200), PORT_MISROUTED);
 }
 
-static const char *find_replaced(struct departure *departure, const char *route, uint64_t ms)
+static const char *find_replaced(const char *route, uint64_t ms)
 {
+    facts.pooler.route = route;
     (void)after(ms);
-    return guard_find_replaced(departure, &routing, route, now_ms);
+    return decision.replaced;
 }
 
 static void test_a_replaced_primary_is_left_without_a_word_from_its_host(void **state)
 {
-    struct departure departure = {0};
     (void)state;
     pg2 = NULL;
-    assert_null(find_replaced(&departure, "b 5432", 100));
-    assert_null(find_replaced(&departure, "c 5432", 20000)); /* The route alone proves nothing. */
+    assert_null(find_replaced("b 5432", 100));
+    assert_null(find_replaced("c 5432", 20000)); /* The route alone proves nothing. */
     leader = LEADER("pg3", 7);
-    assert_string_equal(find_replaced(&departure, "c 5432", 100), "pg2");
-    assert_null(find_replaced(&departure, "c 5432", 11000));
+    assert_string_equal(find_replaced("c 5432", 100), "pg2");
+    assert_null(find_replaced("c 5432", 11000));
 }
 
 static void test_a_replaced_primary_keeps_its_readers_as_a_standby(void **state)
 {
-    struct departure departure = {0};
     (void)state;
-    assert_null(find_replaced(&departure, "a 5432", 100));
+    assert_null(find_replaced("a 5432", 100));
     leader = LEADER("pg2", 6);
-    assert_string_equal(find_replaced(&departure, "b 5432", 100), "pg1");
+    assert_string_equal(find_replaced("b 5432", 100), "pg1");
     routing.local.is_standby = true;
-    assert_null(find_replaced(&departure, "b 5432", 100));
+    assert_null(find_replaced("b 5432", 100));
 }
 
 static void test_a_takeover_closes_it_whatever_the_former_leader_says(void **state)
 {
     (void)state;
-    assert_int_equal(after(1000), GUARD_OPEN);
+    assert_int_equal(after(1000), PORT_OPEN);
     routing.local.is_taken_over = true;
-    assert_int_equal(after(100), GUARD_MISROUTED);
-    assert_int_equal(after(5000), GUARD_MISROUTED);
+    assert_int_equal(after(100), PORT_MISROUTED);
+    assert_int_equal(after(5000), PORT_MISROUTED);
 }
 
 static void test_a_takeover_that_only_the_former_leader_has_seen_closes_it(void **state)
 {
     (void)state;
-    assert_int_equal(after(1000), GUARD_OPEN);
+    assert_int_equal(after(1000), PORT_OPEN);
     leader = "{'settled': true, 'primary': 'pg1', 'epoch': 3, 'taken_over': true}";
-    assert_int_equal(after(1100), GUARD_MISROUTED);
+    assert_int_equal(after(1100), PORT_MISROUTED);
 
-    json_t *saved = routing_save(&routing);
+    json_t *saved = save_memory(&routing);
     (void)as_primary(state); /* The agent has restarted, and so has the leader. */
-    routing_load(&routing, saved);
-    assert_int_equal(after(5000), GUARD_MISROUTED);
-    assert_int_equal(direct.state, GUARD_MISROUTED);
+    load_memory(&routing, saved);
+    assert_int_equal(after(5000), PORT_MISROUTED);
+    assert_int_equal(decision.server.state, PORT_MISROUTED);
     leader = "{'settled': true, 'primary': 'pg1', 'epoch': 5, 'no_takeover': true}";
-    assert_int_equal(after(100), GUARD_OPEN);
+    assert_int_equal(after(100), PORT_OPEN);
 
     routing.config = &(struct agent_config){.node = "pg1", .group = "successor"};
-    routing_load(&routing, saved);
+    load_memory(&routing, saved);
     assert_false(routing_is_taken_over(&routing));
     json_decref(saved);
 }
@@ -216,7 +213,7 @@ static void test_the_new_primarys_agent_is_evidence_enough(void **state)
     leader = NULL;
     pg2 = PRIMARY(6);
     pg3 = STANDBY(6);
-    assert_int_equal(after(2200), GUARD_MISROUTED);
+    assert_int_equal(after(2200), PORT_MISROUTED);
 }
 
 static void test_the_hook_gets_its_turn_however_long_the_new_primary_takes_to_settle(void **state)
@@ -226,10 +223,10 @@ static void test_the_hook_gets_its_turn_however_long_the_new_primary_takes_to_se
     leader = "{'settled': false}";
     pg2 = PRIMARY(6);
     pg3 = STANDBY(6);
-    assert_int_equal(after(20000), GUARD_OPEN);
+    assert_int_equal(after(20000), PORT_OPEN);
     leader = LEADER("pg2", 6);
-    assert_int_equal(after(900), GUARD_OPEN);
-    assert_int_equal(after(200), GUARD_MISROUTED);
+    assert_int_equal(after(900), PORT_OPEN);
+    assert_int_equal(after(200), PORT_MISROUTED);
 }
 
 static void test_a_running_hook_gets_more_time(void **state)
@@ -237,35 +234,35 @@ static void test_a_running_hook_gets_more_time(void **state)
     (void)state;
     leader = LEADER("pg3", 7);
     pg2 = NULL;
-    facts.is_hook_running = true;
-    assert_int_equal(after(9000), GUARD_OPEN);
-    assert_int_equal(after(1200), GUARD_MISROUTED);
+    facts.pooler.is_hook_running = true;
+    assert_int_equal(after(9000), PORT_OPEN);
+    assert_int_equal(after(1200), PORT_MISROUTED);
 }
 
 static void test_an_isolated_primary_closes_within_five_seconds_and_opens_again(void **state)
 {
     (void)state;
     leader = pg2 = pg3 = NULL;
-    assert_int_equal(after(3000), GUARD_OPEN);
+    assert_int_equal(after(3000), PORT_OPEN);
     lose_standbys();
-    assert_int_equal(after(1500), GUARD_CUT_OFF);
+    assert_int_equal(after(1500), PORT_CUT_OFF);
     leader = LEADER("pg1", 5);
-    assert_int_equal(after(100), GUARD_OPEN);
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void test_a_primary_that_commits_stays_open_without_controllers_and_agents(void **state)
 {
     (void)state;
     leader = pg2 = pg3 = NULL;
-    assert_int_equal(after(60000), GUARD_OPEN);
+    assert_int_equal(after(60000), PORT_OPEN);
 }
 
 static void test_a_standby_that_streams_stays_open_without_controllers_and_agents(void **state)
 {
     (void)state;
     leader = pg2 = pg3 = NULL;
-    facts.is_unreachable = true; /* From before it streamed. */
-    assert_int_equal(after(60000), GUARD_OPEN);
+    facts.pooler.is_unreachable = true; /* From before it streamed. */
+    assert_int_equal(after(60000), PORT_OPEN);
 }
 
 static void test_reads_go_on_while_the_primary_is_down_for_everybody(void **state)
@@ -274,11 +271,11 @@ static void test_reads_go_on_while_the_primary_is_down_for_everybody(void **stat
                                           "{'settled': false}", NULL};
     (void)state;
     routing.local.is_streaming = false;
-    facts.is_unreachable = true;
+    facts.pooler.is_unreachable = true;
     pg2 = NULL;
     for (size_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
         leader = reports[i];
-        assert_int_equal(after(60000), GUARD_OPEN);
+        assert_int_equal(after(60000), PORT_OPEN);
     }
 }
 
@@ -286,28 +283,28 @@ static void test_a_host_that_alone_cannot_reach_the_primary_closes(void **state)
 {
     (void)state;
     routing.local.is_streaming = false;
-    facts.is_unreachable = true;
-    assert_int_equal(after(1900), GUARD_OPEN);
-    assert_int_equal(after(300), GUARD_CUT_OFF);
-    facts.is_unreachable = false;
-    assert_int_equal(after(100), GUARD_OPEN);
+    facts.pooler.is_unreachable = true;
+    assert_int_equal(after(1900), PORT_OPEN);
+    assert_int_equal(after(300), PORT_CUT_OFF);
+    facts.pooler.is_unreachable = false;
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void test_after_a_boot_the_route_has_to_be_confirmed(void **state)
 {
     (void)state;
-    json_t *saved = routing_save(&routing);
+    json_t *saved = save_memory(&routing);
     routing = (struct routing){.config = &config};
-    routing_load(&routing, saved);
+    load_memory(&routing, saved);
     json_decref(saved);
-    guard = (struct guard){.state = GUARD_UNCONFIRMED};
-    facts.awake_ms = now_ms;
+    decision = (struct decision){0};
+    routing.awake_ms = now_ms;
     leader = pg2 = pg3 = NULL;
-    assert_int_equal(after(60000), GUARD_UNCONFIRMED);
+    assert_int_equal(after(60000), PORT_UNCONFIRMED);
     leader = LEADER("pg3", 7);
-    assert_int_equal(after(100), GUARD_MISROUTED);
-    facts.route = "c 5432";
-    assert_int_equal(after(100), GUARD_OPEN);
+    assert_int_equal(after(100), PORT_MISROUTED);
+    facts.pooler.route = "c 5432";
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void test_an_agent_that_has_just_started_closes_nothing(void **state)
@@ -316,27 +313,27 @@ static void test_an_agent_that_has_just_started_closes_nothing(void **state)
     routing.local = (struct sample){0};
     leader = pg2 = pg3 = NULL;
     now_ms += 60000;
-    facts.awake_ms = now_ms;
-    assert_int_equal(after(4000), GUARD_OPEN);
-    assert_int_equal(after(1200), GUARD_CUT_OFF);
+    routing.awake_ms = now_ms;
+    assert_int_equal(after(4000), PORT_OPEN);
+    assert_int_equal(after(1200), PORT_CUT_OFF);
 }
 
 static void test_a_route_that_an_operator_has_set_stays_open(void **state)
 {
     (void)state;
-    facts.route = "127.0.0.1 5000";
-    assert_int_equal(after(60000), GUARD_OPEN);
-    facts.route = "c 5432";
+    facts.pooler.route = "127.0.0.1 5000";
+    assert_int_equal(after(60000), PORT_OPEN);
+    facts.pooler.route = "c 5432";
     pg3 = "{'promoted': true, 'epoch': 6}";
-    assert_int_equal(after(60000), GUARD_OPEN);
+    assert_int_equal(after(60000), PORT_OPEN);
 
     leader = pg2 = pg3 = NULL;
     routing.local.is_streaming = false;
-    facts.is_unreachable = true;
-    assert_int_equal(after(5000), GUARD_CUT_OFF);
+    facts.pooler.is_unreachable = true;
+    assert_int_equal(after(5000), PORT_CUT_OFF);
     routing.local.is_standby = false; /* The last host is promoted by hand. */
-    facts.route = "a 5432";
-    assert_int_equal(after(100), GUARD_OPEN);
+    facts.pooler.route = "a 5432";
+    assert_int_equal(after(100), PORT_OPEN);
 }
 
 static void expect_route(const char *text, const char *wanted, const char *database, const char *server)
@@ -433,38 +430,38 @@ static void test_pgbouncers_error_is_shown_without_a_password(void **state)
 
 /* --- The server */
 
-static enum guard_state server_after(uint64_t ms)
+static enum port_state server_after(uint64_t ms)
 {
     (void)after(ms);
-    return direct.state;
+    return decision.server.state;
 }
 
 static void test_an_isolated_server_closes_only_while_it_cannot_commit(void **state)
 {
     (void)state;
     leader = pg2 = pg3 = NULL;
-    assert_int_equal(server_after(60000), GUARD_OPEN);
+    assert_int_equal(server_after(60000), PORT_OPEN);
     lose_standbys();
-    assert_int_equal(server_after(900), GUARD_OPEN);
-    assert_int_equal(server_after(300), GUARD_CUT_OFF);
+    assert_int_equal(server_after(900), PORT_OPEN);
+    assert_int_equal(server_after(300), PORT_CUT_OFF);
     routing.local.n_heard_sync = 1;
-    assert_int_equal(server_after(100), GUARD_OPEN);
+    assert_int_equal(server_after(100), PORT_OPEN);
 }
 
 static void test_a_hung_server_closes_once_it_is_replaced_and_opens_as_a_standby(void **state)
 {
     (void)state;
     routing.local = (struct sample){.epoch = 5};
-    assert_int_equal(server_after(20000), GUARD_OPEN);
+    assert_int_equal(server_after(20000), PORT_OPEN);
     leader = "{'settled': false}";
-    assert_int_equal(server_after(20000), GUARD_OPEN);
+    assert_int_equal(server_after(20000), PORT_OPEN);
     pg2 = PRIMARY(6);
-    assert_int_equal(server_after(100), GUARD_MISROUTED);
-    assert_string_equal(direct.reason, "the primary is pg2");
+    assert_int_equal(server_after(100), PORT_MISROUTED);
+    assert_string_equal(decision.server.reason, "the primary is pg2");
     routing.local = (struct sample){.is_running = true, .is_standby = true, .epoch = 6};
-    assert_int_equal(server_after(100), GUARD_OPEN);
+    assert_int_equal(server_after(100), PORT_OPEN);
     leader = pg2 = pg3 = NULL;
-    assert_int_equal(server_after(20000), GUARD_OPEN);
+    assert_int_equal(server_after(20000), PORT_OPEN);
 }
 
 /* The fence fails a login with an error, after which libpq tries no other host. */
@@ -473,7 +470,7 @@ static void test_a_fenced_server_closes(void **state)
     (void)state;
     routing.local = (struct sample){.is_running = true, .is_fenced = true, .epoch = 6};
     leader = LEADER("pg2", 6);
-    assert_int_equal(server_after(100), GUARD_MISROUTED);
+    assert_int_equal(server_after(100), PORT_MISROUTED);
 }
 
 static void test_a_server_that_may_be_the_successor_stays_open(void **state)
@@ -487,40 +484,76 @@ static void test_a_server_that_may_be_the_successor_stays_open(void **state)
     for (size_t i = 0; i < sizeof samples / sizeof samples[0]; i++) {
         assert_int_equal(as_standby(state), 0);
         routing.local = samples[i];
-        assert_int_equal(server_after(20000), GUARD_OPEN);
+        assert_int_equal(server_after(20000), PORT_OPEN);
     }
+}
+
+static enum barrier_action barrier_after(uint64_t ms)
+{
+    (void)after(ms);
+    return decision.barrier.action;
 }
 
 static void test_a_delay_lasts_until_commits_go_on(void **state)
 {
-    struct delay delay = {0};
     (void)state;
-    assert_false(guard_judge_delay(&delay, &routing, true, now_ms));
+    facts.is_out_of_reach = true;
+    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
+    facts.is_out_of_reach = false;
     routing.local.is_stalled = true;
-    assert_false(guard_judge_delay(&delay, &routing, false, now_ms));
-    assert_true(guard_judge_delay(&delay, &routing, true, now_ms));
-    assert_true(guard_judge_delay(&delay, &routing, false, now_ms + 200));
+    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
+    facts.is_out_of_reach = true;
+    assert_int_equal(barrier_after(200), BARRIER_DELAY);
+    facts.is_out_of_reach = false;
+    assert_int_equal(barrier_after(200), BARRIER_DELAY);
+    facts.is_out_of_reach = true;
     routing.local.is_stalled = false;
-    assert_false(guard_judge_delay(&delay, &routing, true, now_ms + 400));
+    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
     routing.local.is_stalled = true;
-    assert_true(guard_judge_delay(&delay, &routing, true, now_ms + 600));
+    assert_int_equal(barrier_after(200), BARRIER_DELAY);
 }
 
 static void test_a_delay_ends_without_standbys(void **state)
 {
-    struct delay with_leader = {.could_commit = true}, alone = with_leader, promoted = {0};
-    (void)state;
-    routing.local.is_stalled = true;
-    assert_false(guard_judge_delay(&promoted, &routing, true, now_ms));
-    assert_true(guard_judge_delay(&alone, &routing, true, now_ms));
-    assert_true(guard_judge_delay(&alone, &routing, true, now_ms + 7000));
-    assert_false(guard_judge_delay(&alone, &routing, true, now_ms + 7200));
+    routing.local.is_stalled = facts.is_out_of_reach = true;
+    assert_int_equal(barrier_after(3100), BARRIER_DELAY);
+    assert_int_equal(barrier_after(200), BARRIER_ADMIT); /* The leader has confirmed it. */
 
-    assert_true(guard_judge_delay(&with_leader, &routing, true, now_ms));
-    (void)after(3000);
-    assert_true(guard_judge_delay(&with_leader, &routing, true, now_ms));
-    (void)after(200);
-    assert_false(guard_judge_delay(&with_leader, &routing, true, now_ms));
+    assert_int_equal(as_primary(state), 0);
+    routing.local.is_stalled = facts.is_out_of_reach = true;
+    leader = NULL;
+    assert_int_equal(barrier_after(7100), BARRIER_DELAY);
+    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
+
+    decision = (struct decision){0}; /* As a new primary, it has never committed. */
+    assert_int_equal(barrier_after(100), BARRIER_ADMIT);
+}
+
+static void test_a_full_standby_refuses_only_while_another_host_does_better(void **state)
+{
+    (void)state;
+    routing.local.is_full = true;
+    assert_int_equal(barrier_after(100), BARRIER_REFUSE);
+    assert_false(decision.barrier.is_final);
+    assert_true(decision.checks.is_replica); /* A balancer might end its sessions otherwise. */
+    routing.local.is_full = false;
+    assert_int_equal(barrier_after(1900), BARRIER_REFUSE);
+    assert_int_equal(barrier_after(100), BARRIER_ADMIT);
+
+    routing.local.is_full = true;
+    leader = "{'settled': true, 'primary': 'pg2', 'epoch': 6}"; /* It is down. */
+    pg2 = STANDBY(6);
+    routing.local.is_streaming = false;
+    assert_int_equal(barrier_after(100), BARRIER_ADMIT);
+}
+
+static void test_a_full_standby_opens_when_it_is_promoted(void **state)
+{
+    (void)state;
+    routing.local.is_full = true;
+    assert_int_equal(barrier_after(100), BARRIER_REFUSE);
+    routing.local = (struct sample){.is_running = true, .epoch = 7, .acks = 1};
+    assert_int_equal(barrier_after(100), BARRIER_ADMIT);
 }
 
 static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
@@ -549,6 +582,8 @@ static void test_only_ordinary_sessions_over_tcp_are_reset(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_a_full_standby_refuses_only_while_another_host_does_better, as_standby),
+        cmocka_unit_test_setup(test_a_full_standby_opens_when_it_is_promoted, as_standby),
         cmocka_unit_test_setup(test_a_delay_lasts_until_commits_go_on, as_primary),
         cmocka_unit_test_setup(test_a_delay_ends_without_standbys, as_primary),
         cmocka_unit_test_setup(test_a_host_that_loses_packets_needs_no_leader_to_close, as_primary),

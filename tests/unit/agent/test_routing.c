@@ -8,7 +8,7 @@
 #include "agent/files.h"
 #include "agent/health/http.h"
 #include "agent/health/patroni.h"
-#include "agent/health/routing.h"
+#include "tests/unit/agent/hearing.h"
 
 #define PEERS                                                                                                \
     "'peers': [{'name': 'pg1', 'address': 'a:1'}, {'name': 'pg2', 'address': 'b:1'}, {'name': 'pg3', 'address': 'c:1'}]"
@@ -32,14 +32,14 @@ static json_t *parse(const char *text)
 static void controller_says(const char *text)
 {
     json_t *view = parse(text);
-    routing_hear_controller(&routing, view, now_ms);
+    hear_message(&routing, NULL, view, now_ms);
     json_decref(view);
 }
 
 static void peer_says(const char *name, const char *text)
 {
     json_t *state = parse(text);
-    routing_hear_peer(&routing, name, state, now_ms);
+    hear_message(&routing, name, state, now_ms);
     json_decref(state);
 }
 
@@ -50,13 +50,13 @@ static void let_evidence_expire(void)
 
 static void restart_agent(void)
 {
-    json_t *saved = routing_save(&routing);
+    json_t *saved = save_memory(&routing);
     routing = (struct routing){.config = &config, .local = routing.local};
-    routing_load(&routing, saved);
+    load_memory(&routing, saved);
     json_decref(saved);
 }
 
-#define EXPECT(target, status) assert_int_equal(routing_answer(&routing, target, now_ms), status)
+#define EXPECT(target, status) assert_int_equal(answer_check(&routing, target, now_ms), status)
 
 /* pg1 is the primary of epoch 5, and the controllers have since gone down. */
 static int set_up(void **state)

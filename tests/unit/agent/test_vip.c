@@ -5,7 +5,7 @@
 #include <string.h>
 #include <cmocka.h>
 
-#include "agent/process/vip_policy.h"
+#include "agent/routing/decision.h"
 #include "vip/neighbors.h"
 #include "vip/ownership.h"
 
@@ -21,8 +21,8 @@ static struct agent_config config = {.cluster = "main", .node = "pg2"};
 static struct routing routing;
 static struct peer *const pg1 = &routing.peers[0], *const pg3 = &routing.peers[1];
 static bool is_pg1_silent, is_pg3_silent, is_answered; /* The last: another machine answers probes. */
-static struct vip_policy policy;
-static struct vip_facts facts;
+static struct decision decision;
+static struct host_facts facts;
 static struct ownership ownership;
 static struct ownership_facts host;
 static uint64_t now_ms;
@@ -39,11 +39,11 @@ static enum ownership_state after(uint64_t ms)
         now_ms += TICK_MS;
         pg1->heard_ms = is_pg1_silent ? pg1->heard_ms : now_ms;
         pg3->heard_ms = is_pg3_silent ? pg3->heard_ms : now_ms;
-        facts.holds = ownership_holds(&ownership);
-        facts.is_pooler_stopped = ownership_is_pooler_stopped(&ownership, now_ms);
-        vip_policy_judge(&policy, &routing, &facts, now_ms);
-        policy.request.sent_ms = now_ms;
-        ownership_hear(&ownership, &policy.request);
+        facts.vip.holds = ownership_holds(&ownership);
+        facts.vip.is_pooler_stopped = ownership_is_pooler_stopped(&ownership, now_ms);
+        decide(&decision, &routing, &facts, now_ms);
+        decision.vip.sent_ms = now_ms;
+        ownership_hear(&ownership, &decision.vip);
         step_holder();
     }
     return ownership.state;
@@ -71,8 +71,11 @@ static int as_standby(void **state)
                                .local = standby,
                                .n_peers = 2,
                                .peers = {{.name = "pg1", .vip = holder}, {.name = "pg3", .vip = ready}}};
-    policy = (struct vip_policy){0};
-    facts = (struct vip_facts){.is_possible = true, .pooler = POOLER_SERVING, .awake_ms = now_ms = 100000};
+    decision = (struct decision){.pooler.state = PORT_OPEN};
+    facts = (struct host_facts){
+        .vip = {.is_configured = true, .leads_to_pooler = true, .is_possible = true},
+        .pooler = {.is_guarded = true, .is_listening = true, .route = "", .file_route = ""}};
+    routing.awake_ms = now_ms = 100000;
     ownership = (struct ownership){0};
     host = (struct ownership_facts){.is_possible = true, .has_connections = {true, true}};
     is_pg1_silent = is_pg3_silent = false;
@@ -94,7 +97,7 @@ static void test_new_primary_waits_for_a_holder_that_reports(void **state)
     (void)state;
     routing.local = primary;
     assert_int_not_equal(after(2000), OWNERSHIP_HELD);
-    assert_true(policy.standing.claims);
+    assert_true(decision.vip_standing.claims);
     pg1->vip = ready;
     assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && is_open(VIP_POOLER));
@@ -120,12 +123,13 @@ static void test_old_primary_serves_until_its_pooler_has_resumed_and_then_drains
 {
     (void)state;
     routing.local = (struct sample){.epoch = 6};
-    facts.pooler = POOLER_REROUTING;
+    facts.pooler.is_hook_running = true;
     assert_int_equal(after(5000), OWNERSHIP_HELD);
     assert_true(!is_open(VIP_SERVER) && is_open(VIP_POOLER));
     pg3->vip.claims = true;
     assert_int_equal(after(1000), OWNERSHIP_HELD);
-    facts.pooler = POOLER_SERVING;
+    facts.pooler.is_hook_running = false;
+    facts.pooler.is_listening = true;
     assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_LEAVING);
     assert_false(is_open(VIP_POOLER));
     assert_int_equal(after(TICK_MS), OWNERSHIP_FREE);
@@ -135,7 +139,7 @@ static void test_hook_that_hangs_does_not_keep_the_address(void **state)
 {
     (void)state;
     routing.local = standby;
-    facts.pooler = POOLER_REROUTING;
+    facts.pooler.is_hook_running = true;
     pg3->vip.claims = true;
     host.has_connections[VIP_POOLER] = false;
     assert_int_equal(after(2200), OWNERSHIP_FREE);
@@ -148,7 +152,7 @@ static void test_isolated_host_lets_go(void **state)
     routing.local.n_heard = routing.local.n_heard_sync = 0;
     assert_int_equal(after(4000), OWNERSHIP_HELD);
     assert_false(ownership.request.is_standby); /* Its sessions stay, although its port is closed. */
-    facts.pooler = POOLER_UNAVAILABLE;          /* The guard has closed it. */
+    facts.pooler.is_listening = false;          /* The guard has closed it. */
     assert_int_equal(after(2000), OWNERSHIP_FREE);
     assert_int_equal(after(10000), OWNERSHIP_FREE);
 }
@@ -158,11 +162,11 @@ static void test_primary_gives_way_only_to_a_pooler(void **state)
     (void)state;
     ownership_hear(&ownership,
                    &(struct vip_request){.order = VIP_PAUSE, .is_open = {true, false}, .sent_ms = now_ms});
-    facts.pooler = POOLER_UNAVAILABLE;
+    facts.pooler.is_listening = false;
     assert_int_equal(after(900), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && !is_open(VIP_POOLER));
     assert_int_equal(after(1100), OWNERSHIP_FREE);
-    assert_false(policy.standing.claims);
+    assert_false(decision.vip_standing.claims);
     pg1->vip = pg3->vip = (struct vip_standing){0};
     assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
     assert_int_equal(after(10000), OWNERSHIP_HELD);
@@ -207,9 +211,9 @@ static void test_address_outlasts_a_restart_of_the_agent_but_not_its_end(void **
 {
     (void)state;
     assert_int_equal(without_agent(2000), OWNERSHIP_HELD);
-    policy = (struct vip_policy){0};
-    facts.awake_ms = now_ms;
-    facts.pooler = POOLER_UNAVAILABLE; /* It has yet to ask PgBouncer and the server. */
+    decision = (struct decision){.pooler.state = PORT_OPEN};
+    routing.awake_ms = now_ms;
+    facts.pooler.is_listening = false; /* It has yet to ask PgBouncer and the server. */
     routing.local = (struct sample){0};
     assert_int_equal(after(300), OWNERSHIP_HELD);
     assert_int_equal(without_agent(VIP_ORDER_MS + VIP_DRAIN_MS), OWNERSHIP_FREE);
@@ -237,7 +241,7 @@ static void test_resumed_primary_does_not_take_an_expired_address_back(void **st
     is_pg1_silent = is_pg3_silent = is_answered = host.is_missing = true;
     for (int i = 0; i < 40; i++) {
         (void)after(TICK_MS);
-        assert_true(policy.standing.claims);
+        assert_true(decision.vip_standing.claims);
         assert_false(ownership_holds(&ownership));
     }
     is_answered = host.is_missing = false;
@@ -268,13 +272,14 @@ static void test_removed_address_is_put_back_without_a_release(void **state)
 static void test_primary_waits_for_a_crashed_pooler_but_not_for_ever(void **state)
 {
     (void)state;
-    facts.pooler = POOLER_UNAVAILABLE;
+    facts.pooler.is_listening = false;
     assert_int_equal(after(3900), OWNERSHIP_HELD);
     assert_true(is_open(VIP_SERVER) && !is_open(VIP_POOLER));
     assert_int_equal(after(VIP_DRAIN_MS), OWNERSHIP_LEAVING);
-    facts.pooler = POOLER_SERVING;
+    facts.pooler.is_hook_running = false;
+    facts.pooler.is_listening = true;
     assert_int_equal(after(TICK_MS), OWNERSHIP_HELD);
-    facts.pooler = POOLER_UNAVAILABLE;
+    facts.pooler.is_listening = false;
     assert_int_equal(after(5000), OWNERSHIP_FREE);
 }
 

@@ -104,11 +104,11 @@ static void test_host_with_another_address_than_the_primary_is_blamed(void **sta
         .vip_primary = 1,
         .vip_holders = NODE_BIT(0) | NODE_BIT(1),
         .contacts = {
-            {.name = "db1", .has_answered = true, .news.vip = {.state = VIP_HELD, .address = "10.0.0.100"}},
-            {.name = "db2", .has_answered = true, .news.vip = {.state = VIP_HELD, .address = "10.0.0.101"}},
+            {.name = "db1", .has_answered = true, .status.vip = {.state = VIP_HELD, .address = "10.0.0.100"}},
+            {.name = "db2", .has_answered = true, .status.vip = {.state = VIP_HELD, .address = "10.0.0.101"}},
             {.name = "db3",
              .has_answered = true,
-             .news.vip = {.state = VIP_READY, .address = "10.0.0.101"}}}};
+             .status.vip = {.state = VIP_READY, .address = "10.0.0.101"}}}};
     struct reconciler_report report;
     report_init(&report);
     vip_report(&watch, 100000, &report);

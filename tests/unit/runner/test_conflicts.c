@@ -165,10 +165,10 @@ static void test_settings_on_trial_unless_they_wait_for_a_restart(void **state)
     json_decref(none);
 }
 
-static void expect_of_restore(const char *state, bool is_beside, unsigned intents)
+static void expect_of_restore(enum restore_step step, bool is_beside, unsigned intents)
 {
     struct job job = {.host = &host, .core = &core};
-    restore_save(&job, json_pack("{s:s, s:b}", "state", state, "beside", is_beside), state);
+    restore_save(&job, (struct restore_state){.step = step, .beside = is_beside}, step);
     expect_only("restore_running", intents);
 }
 
@@ -179,21 +179,21 @@ static void test_a_restore_bars_more_once_it_replaces_the_data(void **state)
                                 OF(SET_UP_BACKUPS) | OF(BACKUP);
     const unsigned replacing = from_start | OF(STOP) | OF(START) | OF(CHANGE_SETTINGS);
     (void)state;
-    expect_of_restore("copying", false, from_start);
-    expect_of_restore("ready", false, from_start);
-    expect_of_restore("stopping", false, replacing);
-    expect_of_restore("installing", false, replacing);
-    expect_of_restore("promoting", false, replacing);
-    expect_of_restore("undoing", false, replacing);
-    expect_of_restore("finished", false, 0);
-    expect_of_restore("failed", false, 0);
+    expect_of_restore(RESTORING_COPYING, false, from_start);
+    expect_of_restore(RESTORING_READY, false, from_start);
+    expect_of_restore(RESTORING_STOPPING, false, replacing);
+    expect_of_restore(RESTORING_INSTALLING, false, replacing);
+    expect_of_restore(RESTORING_PROMOTING, false, replacing);
+    expect_of_restore(RESTORING_UNDOING, false, replacing);
+    expect_of_restore(RESTORING_FINISHED, false, 0);
+    expect_of_restore(RESTORING_FAILED, false, 0);
 }
 
 static void test_a_copy_beside_the_cluster_bars_nothing(void **state)
 {
     (void)state;
-    expect_of_restore("copying", true, 0);
-    expect_of_restore("ready", true, 0);
+    expect_of_restore(RESTORING_COPYING, true, 0);
+    expect_of_restore(RESTORING_READY, true, 0);
 }
 
 static void test_a_scheduled_switchover(void **state)

@@ -1,29 +1,18 @@
-/* What a load balancer should think of this node: the answers to Patroni's health checks. No I/O and no clock.
- *
- * Patroni answers from a lease. pgregent has none, and the controllers may be down, so the agent weighs evidence:
- * its own server, the other nodes' agents, and the leader while there is one. The rules are in
- * docs/reference/integrations.md. A wrong answer misroutes clients but loses no commit, because an old primary cannot
- * acknowledge one. */
-#ifndef AGENT_ROUTING_H
-#define AGENT_ROUTING_H
+/* What the agent knows: of its own server, from the other nodes' agents, and from the leader while there is one. No I/O
+ * and no clock. The controllers may be down, so no single source decides which server is the primary. */
+#ifndef ROUTING_EVIDENCE_H
+#define ROUTING_EVIDENCE_H
 
-#include <jansson.h>
+#include "agent/routing/peer_report.h"
+#include "agent/routing/waits.h"
+#include "cluster/agent_messages.h"
 
-#include "agent/config.h"
-#include "agent/health/member.h"
-
-enum {
-    /* Evidence counts for this long. Its sources repeat themselves every second, and so does a standby, whose
-     * wal_receiver_timeout pgregent sets to 2 s. */
-    EVIDENCE_MS = 3000,
-    PEER_ADDRESS_SIZE = HOST_SIZE + 8,
-    STANDBYS_MAX = 32,
-    TIME_SIZE = 40,
-};
+enum { TIME_SIZE = 40 };
 
 /* The local server, as last seen. */
 struct sample {
-    bool is_running;    /* It answered. Otherwise only @epoch and @is_taken_over are valid. */
+    bool is_running;    /* It answered. Otherwise only the next two and @epoch are valid. */
+    bool is_failing;    /* Its postmaster is ready, but it hangs or cannot start a session. */
     bool is_taken_over; /* Its stamp is from a successor of this agent's group (R16). */
     bool is_standby;
     bool is_fenced;
@@ -36,6 +25,7 @@ struct sample {
     char start_time[TIME_SIZE];
     /* A standby: */
     bool is_streaming, is_paused, has_restore_command;
+    bool is_full, is_nearly_full; /* For ordinary roles. */
     char replay_time[TIME_SIZE];
     uint64_t received_lsn, upstream_lsn;
     /* A primary: */
@@ -65,11 +55,6 @@ static inline const char *sample_replication_state(const struct sample *sample)
                                                                : "";
 }
 
-/* What an agent tells the others about the virtual address (vip_policy.h). */
-struct vip_standing {
-    bool claims, holds, can_stand_in;
-};
-
 struct peer {
     char name[NAME_SIZE];
     char address[PEER_ADDRESS_SIZE];
@@ -83,26 +68,16 @@ struct peer {
     struct vip_standing vip;
 };
 
-/* What the leader last said for /readiness and the JSON. All zeroes if it is of an earlier release. */
-struct leader_notes {
-    bool is_paused;
-    bool has_max_lag;
-    uint64_t max_lag;  /* failover.max_lag */
-    uint32_t timeline; /* Of this node. */
-    char system_identifier[24];
-    int64_t switchover_ms; /* Wall clock; 0: none is scheduled. */
-    char switchover_to[NAME_SIZE];
-};
-
 /* All zeroes, with @config set, knows nothing. */
 struct routing {
     const struct agent_config *config;
     struct sample local;
     bool lacks_data;    /* By the agent's own look at the files. */
     bool loses_packets; /* On its connections to all other agents. */
-    struct vip_standing vip;
+    uint64_t awake_ms;  /* When the agent started, or last came out of a stall. */
+    uint64_t ticked_ms, deaf_until_ms;
 
-    /* These survive a restart (routing_save()). */
+    /* These survive a restart (memory.h). */
     unsigned n_peers;
     struct peer peers[NODES_MAX];
     char server[PEER_ADDRESS_SIZE]; /* This node's, as in a peer. */
@@ -118,6 +93,7 @@ struct routing {
     uint64_t leader_ms; /* When a leader last reported anything. */
     bool is_primary_up; /* By that report. */
     bool is_avoided;    /* Likewise: this host's network keeps failing, and the primary's does not. */
+    bool is_doubted;
     struct leader_notes notes;
 
     uint64_t
@@ -125,34 +101,69 @@ struct routing {
     uint64_t primary_heard_ms, primary_lsn;
     enum sync_state sync; /* This node's, on the primary. */
     bool is_attached;     /* The primary or the leader has seen it streaming. */
-    bool is_in_history;   /* The leader last saw it streaming. */
+    bool is_indirect; /* The primary's last report did not have it, as if it streams from another standby. */
+    bool is_in_history; /* The leader last saw it streaming. */
 };
 
-/* The arguments of a controller's `status` request. */
-void routing_hear_controller(struct routing *routing, const json_t *view, uint64_t now_ms);
+/* Call the first every REPORT_EVERY_MS, and the second before a message is heard. After a stall of the process or its
+ * host, the sockets hold old messages, which would pass for new. */
+void routing_tick(struct routing *routing, uint64_t now_ms);
+bool routing_is_deaf(struct routing *routing, uint64_t now_ms);
 
-/* What routing_describe() gave on the node @name. */
-void routing_hear_peer(struct routing *routing, const char *name, const json_t *state, uint64_t now_ms);
-json_t *routing_describe(const struct routing *routing, uint64_t now_ms);
+void routing_set_nodes(struct routing *routing, const struct node_address *nodes, unsigned n_nodes);
+void routing_hear_leader(struct routing *routing, const struct leader_orders *orders, uint64_t now_ms);
+void routing_hear_peer(struct routing *routing, const char *name, const struct peer_report *report,
+                       uint64_t now_ms);
+/* The caller adds the last three members. */
+void routing_describe(const struct routing *routing, struct peer_report *ret_report, uint64_t now_ms);
+void routing_member(const struct routing *routing, struct member *ret_member);
 
 /* The memory of a takeover holds until `join` gives the agent the certificate of the new group. */
 void routing_note_takeover(struct routing *routing);
 bool routing_is_taken_over(const struct routing *routing);
 
-json_t *routing_save(const struct routing *routing);
-void routing_load(struct routing *routing, const json_t *saved);
+static inline bool routing_is_fresh(uint64_t heard_ms, uint64_t now_ms)
+{
+    return heard_ms != 0 && now_ms - heard_ms <= EVIDENCE_MS;
+}
 
-bool routing_is_fresh(uint64_t heard_ms, uint64_t now_ms);
+/* A failover or switchover. Its new primary may already commit, but no hook runs before the leader has settled it. */
+static inline bool routing_is_recovering(const struct routing *routing, uint64_t now_ms)
+{
+    return routing_is_fresh(routing->leader_ms, now_ms) && routing->controller_ms == 0;
+}
 
+static inline bool routing_has_working_primary(const struct routing *routing, uint64_t now_ms)
+{
+    return routing->local.is_streaming ||
+           (routing_is_fresh(routing->controller_ms, now_ms) && routing->is_primary_up);
+}
+
+/* How far the primary is known to have got. */
+uint64_t routing_end_lsn(const struct routing *routing);
+
+/* Is this node's server the primary? The rules are in docs/reference/integrations.md. */
 bool routing_is_primary(const struct routing *routing, uint64_t now_ms);
 
-/* The HTTP status for @target, such as "/replica?lag=16MB". */
-int routing_answer(const struct routing *routing, const char *target, uint64_t now_ms);
+/* The name of the primary. NULL: there is no fresh evidence, as during a failover. */
+const char *routing_find_primary(const struct routing *routing, uint64_t now_ms);
 
-/* Whether the first part of @target's path is @name. */
-bool routing_has_path(const char *target, const char *name);
-/* A tag's value as Patroni compares it: booleans in lower case. */
-const char *routing_tag_value(const char *value);
-void routing_member(const struct routing *routing, struct member *ret_member);
+/* The node that a route, "HOST PORT", leads to. */
+struct target {
+    const char *name;        /* NULL: no node, such as a relay. */
+    const struct peer *peer; /* NULL: this one. */
+};
+struct target routing_find_target(const struct routing *routing, const char *route);
+
+/* An operator may have promoted it, or the hook may know of a failover before the agent does. */
+bool routing_may_be_successor(const struct routing *routing, struct target target, uint64_t now_ms);
+
+/* Is there fresh evidence that the primary is another server than the one at @route? */
+bool routing_is_misrouted(const struct routing *routing, const char *route, uint64_t now_ms);
+
+static inline bool peer_claims_primary(const struct peer *peer, uint64_t now_ms)
+{
+    return routing_is_fresh(peer->heard_ms, now_ms) && peer->is_primary;
+}
 
 #endif

@@ -1,0 +1,156 @@
+"""A port that cannot serve a client sends it on, and an agent that fails closes no primary."""
+import contextlib
+import time
+
+import psycopg2
+import pytest
+
+from lab.installation import Installation, ask, with_hosts
+from lab.waits import wait_for
+
+LEASE_S = 5
+
+
+def connect(site, machine):
+    with site.application.network():
+        session = psycopg2.connect(f"{with_hosts(site.dsn, [machine])} target_session_attrs=any")
+    session.autocommit = True
+    return session
+
+
+def find_error(site, machine):
+    try:
+        connect(site, machine).close()
+    except psycopg2.OperationalError as error:
+        return str(error)
+    return ""
+
+
+def wait_error(site, machine, words):
+    wait_for(lambda: words in find_error(site, machine), f"{machine.name} answers: {words}")
+
+
+def fill(site, machine):
+    """From its own host, which is never refused."""
+    sessions = []
+    with machine.host.network(), pytest.raises(psycopg2.OperationalError, match="slots|too many"):
+        while True:
+            sessions.append(psycopg2.connect(f"{with_hosts(site.dsn, [machine])} target_session_attrs=any"))
+    return sessions
+
+
+def signal(machine, name, *units):
+    for unit in units:
+        machine.run(f"systemctl kill --kill-whom=main --signal={name} {unit}")
+
+
+@contextlib.contextmanager
+def wedged(machine):
+    """Only its kernel runs."""
+    freezer = machine.cgroup / "cgroup.freeze"
+    freezer.write_text("1")
+    try:
+        yield
+    finally:
+        freezer.write_text("0")
+
+
+def test_clients_pass_a_full_standby_and_leave_a_wedged_primary(lab):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    db1.run("nft list ruleset | sed s/pgregent_barrier/saved/ | nft --check -f -")  # As operators save it.
+
+    reader, leaked = connect(site, db2), fill(site, db2)
+    wait_error(site, db2, "Connection refused")
+    assert ask(site.application, with_hosts(site.dsn, [db2, db1]), "SELECT NOT pg_is_in_recovery()")
+    reader.cursor().execute("SELECT 1")
+    wait_for(lambda: ("standby_full", "db2") in {(each["reason_code"], each["subject"])
+                                                 for each in db1.status()["problems"]}, "status names db2")
+    db2.run("nft list ruleset | sed s/pgregent_barrier/saved/ | nft --check -f -")
+    leaked.clear()
+    wait_for(lambda: not find_error(site, db2), "db2 admits clients again")
+
+    site.wait_healthy(can_fail_over=True)
+    clients = [site.client(), site.client(direct=True)]
+    with wedged(db1):
+        for client in clients:
+            client.wait_write(other_than=db1.address, timeout=3 * LEASE_S)
+    site.wait_healthy()
+    assert not find_error(site, db1)
+    verdict = site.verdict()
+    assert verdict.sound, verdict
+
+
+@pytest.mark.on_request
+def test_a_primary_stays_open_whatever_happens_to_its_agent(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    idle = connect(site, db1)
+    for units in ["pgregent-agent"], ["pgregent-agent", "pgregent-barrier"]:
+        signal(db1, "STOP", *units)
+        time.sleep(2 * LEASE_S)
+        assert not find_error(site, db1)
+        signal(db1, "CONT", *units)
+    for command in "restart", "stop":
+        db1.run(f"systemctl {command} pgregent-agent")
+        time.sleep(LEASE_S + 1)
+        assert not find_error(site, db1)
+    idle.cursor().execute("SELECT 1")
+
+
+@pytest.mark.on_request
+def test_a_full_standby_is_promoted_although_its_agent_hangs(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    leaked = fill(site, db2)
+    wait_error(site, db2, "Connection refused")
+    signal(db2, "STOP", "pgregent-agent", "pgregent-barrier")
+    leaked.clear()
+    db1.run("pgregent switchover --to db2 --yes --skip-hook pgbouncer")
+    wait_for(lambda: not find_error(site, db2), "the order lapses", 2 * LEASE_S)
+    signal(db2, "CONT", "pgregent-agent", "pgregent-barrier")
+
+
+@pytest.mark.on_request
+def test_a_client_gets_the_servers_error_where_no_other_host_does_better(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    leaked = fill(site, db1)
+    time.sleep(3)  # Two samples.
+    assert "slots are reserved" in find_error(site, db1)
+    leaked.clear()
+
+    db1.run("pgregent pause --reason test")
+    leaked = fill(site, db2)
+    wait_error(site, db2, "Connection refused")
+    db1.run(f"systemctl stop {db1.unit}")
+    wait_error(site, db2, "slots are reserved")
+
+
+@pytest.mark.on_request
+@pytest.mark.parametrize("has_leader", [True, False])
+def test_clients_pass_a_standby_that_cannot_fork(lab, has_leader):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    for machine in [] if has_leader else site.machines:
+        machine.run("systemctl stop pgregentd")
+    with site.without_processes(db2):
+        wait_error(site, db2, "Connection refused")
+        assert ask(site.application, with_hosts(site.dsn, [db2, db1]), "SELECT NOT pg_is_in_recovery()")
+    wait_for(lambda: not find_error(site, db2), "db2 admits clients again")
+
+
+@pytest.mark.on_request
+def test_a_fault_of_two_seconds_on_the_clients_side_ends_no_session(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    clients, idle = [site.client(), site.client(direct=True)], connect(site, db1)
+    for pause_s in 2.0, 2.3, 2.6, 2.9:  # Each meets the keepalives at another moment.
+        lab.isolate(site.application)
+        time.sleep(2)
+        lab.heal()
+        for client in clients:
+            client.wait_write()
+        time.sleep(pause_s)
+    idle.cursor().execute("SELECT 1")
+    assert [client.failures() for client in clients] == [[], []]
