@@ -126,6 +126,18 @@ void calm_tick(struct world *world, unsigned tick)
     }
 }
 
+void calm_tick_unattended(struct world *world)
+{
+    (void)controllers_tick(world);
+    const bool looks = world->now_ms / TICK_MS % LOOK_EVERY == 0;
+    for (unsigned s = 0; looks && s < world->options.servers; s++) {
+        postgres_ping(world, s);
+    }
+    look_around(world, looks);
+    for (unsigned pass = 0; pass < PASSES && take_turns(world, 0); pass++) {
+    }
+}
+
 /* Until the next probes. */
 static void pass_time(struct world *world)
 {

@@ -34,6 +34,7 @@ static unsigned print_all(const struct marks *marks, bool reached)
     for (unsigned kind = COMMAND_PROPOSE + 1; kind < COMMAND_REPLY; kind++) {
         n += print("failed", command_names[kind], marks->failures[kind], reached);
     }
+    n += print("routes", "checked", marks->routes_checked, reached);
     n += print("log", "batched", marks->batched, reached);
     n += print("checkpoint", "skipped", marks->skipped_checkpoints, reached);
     n += print("replay", "skipped", marks->skipped_replays, reached);

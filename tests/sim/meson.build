@@ -4,9 +4,13 @@ world_sources = files('agents.c', 'calm.c', 'check.c', 'client.c', 'commands.c',
   'steps/adoption.c', 'steps/hooks.c', 'steps/old_primary.c', 'steps/pieces.c', 'steps/promotion.c',
   'steps/repair.c', 'steps/standby.c',
   'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c', '../../health/verdict.c')
-world_deps = [core_dep, base_dep, config_dep, raftlog_dep]
+world_deps = [core_dep, base_dep, config_dep, orders_dep, raftlog_dep, routing_dep]
 world_optimization = get_option('b_sanitize') == 'none' ? 'optimization=3' : 'optimization=g'
 world_options = {'dependencies': world_deps, 'override_options': [world_optimization, 'unity=on', 'unity_size=40'], 'pic': false}
+# Outside the unity build, because the agent's headers and the world use some of the same names.
+hosts = static_library('world_hosts', 'hosts.c', 'routes.c', '../../vip/ownership.c', dependencies: world_deps,
+  override_options: [world_optimization], pic: false)
+world_options += {'objects': hosts.extract_all_objects(recursive: false)}
 world_args = ['-fno-stack-protector']
 
 # gcc lays the world out by the branches that some schedules take, which makes the simulator a seventh faster. The core is left
@@ -47,6 +51,6 @@ executable('replay', 'replay.c', dependencies: journal_dep)
 
 # The same stories have to be told when controllers speak JSON with each other.
 sim_json = executable('sim_json', 'main.c', '../unit/through_json.c', link_with: world,
-  dependencies: [core_schema_dep, config_dep, raftlog_dep], link_args: '-Wl,--wrap=core_step')
+  dependencies: [core_schema_dep, world_deps], link_args: '-Wl,--wrap=core_step')
 test('through_json', find_program('../unit/test_through_json.sh'), args: [sim, sim_json, meson.current_source_dir() / 'schedules'],
   suite: 'sim', timeout: 300)

@@ -173,6 +173,8 @@ static const struct move {
     enum { EITHER, MODEL, ENGINES } log; /* Who keeps it in the worlds that have this move. */
     unsigned in_leaps; /* Its weight at that pace; 0: it is rare there, or part of a leap. */
     bool restores;     /* Only in worlds with that option. */
+    bool routes;       /* Likewise. */
+    unsigned by_clock; /* Its weight in worlds with `routes`. */
 } moves[] = {
     {"tick", SYSTEM, 16, {NOTHING}, .happen = controllers_tick},
     {"probe", SYSTEM, 16, {CONTROLLER, SERVER}, .between = probe_node},
@@ -200,29 +202,29 @@ static const struct move {
     {"go-on", STRIDE, 40, {NUMBER}, .to = calm_go_on, .in_leaps = 15},
     {"load", STRIDE, 20, {NUMBER, VALUE}, .between = calm_load, .in_leaps = 30},
     {"reach", STRIDE, 0, {ENTRY, NUMBER}, .between = calm_reach, .in_leaps = 60},
-    {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host, .in_leaps = 80},
-    {"strike", STRIDE, 10, {NUMBER}, .to = strike, .in_leaps = 40},
+    {"mend-host", STRIDE, 50, {HOST}, .to = fault_mend_host, .in_leaps = 80, .by_clock = 10},
+    {"strike", STRIDE, 10, {NUMBER}, .to = strike, .in_leaps = 40, .by_clock = 10},
     {"elect", FAULT, 1, {CONTROLLER, NUMBER}, .between = raft_elect, .log = MODEL, .in_leaps = 4},
     {"commit-late", FAULT, 2, {NOTHING}, .happen = raft_commit_late, .log = MODEL},
     {"install-snapshot", FAULT, 1, {CONTROLLER}, .to = raft_install, .log = MODEL},
     {"hand-over", FAULT, 1, {CONTROLLER}, .to = engine_hand_over, .log = ENGINES},
     {"drop", FAULT, 4, {CONTROLLER, CONTROLLER}, .between = engine_drop, .log = ENGINES},
     {"tear", FAULT, 4, {CONTROLLER, NUMBER}, .between = engine_tear, .log = ENGINES},
-    {"crash", FAULT, 2, {SERVER}, .to = postgres_stop, .in_leaps = 8},
+    {"crash", FAULT, 2, {SERVER}, .to = postgres_stop, .in_leaps = 8, .by_clock = 3},
     {"cut-power", FAULT, 1, {SERVER}, .to = postgres_cut_power},
     {"start", REPAIR, 4, {SERVER}, .to = start},
-    {"begin-stop", OPERATOR, 3, {SERVER}, .to = agent_begin_stop, .in_leaps = 6},
+    {"begin-stop", OPERATOR, 3, {SERVER}, .to = agent_begin_stop, .in_leaps = 6, .by_clock = 1},
     {"end-stop", REPAIR, 3, {SERVER}, .to = agent_end_stop},
-    {"freeze-host", FAULT, 1, {SERVER}, .to = fault_freeze_host},
+    {"freeze-host", FAULT, 1, {SERVER}, .to = fault_freeze_host, .by_clock = 4},
     {"thaw-host", REPAIR, 3, {SERVER}, .to = fault_thaw_host},
-    {"spoil-disk", FAULT, 2, {SERVER, STORAGE}, .between = fault_spoil_disk, .in_leaps = 2},
+    {"spoil-disk", FAULT, 2, {SERVER, STORAGE}, .between = fault_spoil_disk, .in_leaps = 2, .by_clock = 2},
     {"mend-disk", REPAIR, 4, {SERVER}, .to = fault_mend_disk},
     {"impair", FAULT, 3, {SERVER, NUMBER}, .between = fault_impair, .in_leaps = 8},
     {"unimpair", REPAIR, 3, {SERVER}, .to = fault_unimpair},
-    {"stop-postmaster", FAULT, 1, {SERVER}, .to = fault_stop_postmaster},
-    {"exhaust-processes", FAULT, 1, {SERVER}, .to = fault_exhaust_processes, .in_leaps = 2},
+    {"stop-postmaster", FAULT, 1, {SERVER}, .to = fault_stop_postmaster, .by_clock = 2},
+    {"exhaust-processes", FAULT, 1, {SERVER}, .to = fault_exhaust_processes, .in_leaps = 2, .by_clock = 3},
     {"continue-postmaster", REPAIR, 3, {SERVER}, .to = fault_continue_postmaster},
-    {"take-connections", FAULT, 1, {SERVER}, .to = fault_take_connections},
+    {"take-connections", FAULT, 1, {SERVER}, .to = fault_take_connections, .by_clock = 5},
     {"free-connections", REPAIR, 3, {SERVER}, .to = fault_free_connections},
     {"pose", FAULT, 1, {SERVER, SERVER}, .between = postgres_pose},
     {"pause-replay", FAULT, 1, {SERVER}, .to = fault_pause_replay},
@@ -236,36 +238,43 @@ static const struct move {
     {"restore", OPERATOR, 2, {SERVER}, .to = files_restore, .in_leaps = 10},
     {"rebuild", OPERATOR, 1, {SERVER, SERVER}, .between = files_rebuild, .in_leaps = 4},
     {"initdb", OPERATOR, 1, {SERVER}, .to = files_create},
-    {"cut", FAULT, 2, {HOST, HOST}, .between = fault_cut},
-    {"isolate", FAULT, 1, {HOST}, .to = fault_isolate, .in_leaps = 4},
-    {"split", FAULT, 2, {SERVER, HOST}, .between = split, .in_leaps = 3},
-    {"spoil-link", FAULT, 1, {HOST, HOST}, .between = fault_spoil_link},
-    {"spoil-network", FAULT, 1, {HOST}, .to = fault_spoil_network, .in_leaps = 3},
-    {"connect-host", REPAIR, 4, {HOST}, .to = fault_connect_host},
-    {"lose-site", FAULT, 2, {SITE}, .to = site_lose, .in_leaps = 10},
-    {"cut-off-site", FAULT, 2, {SITE}, .to = site_cut_off, .in_leaps = 10},
-    {"part-sites", FAULT, 2, {SITE, SITE}, .between = site_part, .in_leaps = 6},
-    {"mend-site", REPAIR, 8, {SITE}, .to = site_mend},
-    {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop},
-    {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start},
-    {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause},
+    {"cut", FAULT, 2, {HOST, HOST}, .between = fault_cut, .by_clock = 12},
+    {"isolate", FAULT, 1, {HOST}, .to = fault_isolate, .in_leaps = 4, .by_clock = 4},
+    {"split", FAULT, 2, {SERVER, HOST}, .between = split, .in_leaps = 3, .by_clock = 4},
+    {"spoil-link", FAULT, 1, {HOST, HOST}, .between = fault_spoil_link, .by_clock = 2},
+    {"spoil-network", FAULT, 1, {HOST}, .to = fault_spoil_network, .in_leaps = 3, .by_clock = 2},
+    {"connect-host", REPAIR, 4, {HOST}, .to = fault_connect_host, .by_clock = 4},
+    {"lose-site", FAULT, 2, {SITE}, .to = site_lose, .in_leaps = 10, .by_clock = 1},
+    {"cut-off-site", FAULT, 2, {SITE}, .to = site_cut_off, .in_leaps = 10, .by_clock = 2},
+    {"part-sites", FAULT, 2, {SITE, SITE}, .between = site_part, .in_leaps = 6, .by_clock = 2},
+    {"mend-site", REPAIR, 8, {SITE}, .to = site_mend, .by_clock = 3},
+    {"stop-controller", FAULT, 1, {CONTROLLER}, .to = controller_stop, .by_clock = 6},
+    {"start-controller", REPAIR, 6, {CONTROLLER}, .to = controller_start, .by_clock = 4},
+    {"pause-controller", FAULT, 1, {CONTROLLER}, .to = controller_pause, .by_clock = 2},
     {"hold-controller", FAULT, 4, {CONTROLLER}, .to = controller_hold, .in_leaps = 4},
-    {"resume-controller", REPAIR, 4, {CONTROLLER}, .to = controller_resume},
+    {"resume-controller", REPAIR, 4, {CONTROLLER}, .to = controller_resume, .by_clock = 2},
     {"take-back", FAULT, 4, {CONTROLLER, COMMAND, TARGET}, .among = take_back, .in_leaps = 4},
     {"hold-promotion", FAULT, 1, {SERVER}, .to = fault_hold_promotion, .in_leaps = 2},
     {"release-promotion", REPAIR, 3, {SERVER}, .to = fault_release_promotion},
-    {"break-hook", FAULT, 2, {HOOK}, .to = fault_break_hook},
-    {"mend-hook", REPAIR, 8, {HOOK}, .to = fault_mend_hook},
-    {"ask", OPERATOR, 4, {REQUEST, SERVER}, .between = ask, .in_leaps = 4},
+    {"break-hook", FAULT, 2, {HOOK}, .to = fault_break_hook, .by_clock = 2},
+    {"mend-hook", REPAIR, 8, {HOOK}, .to = fault_mend_hook, .by_clock = 4},
+    {"ask", OPERATOR, 4, {REQUEST, SERVER}, .between = ask, .in_leaps = 4, .by_clock = 8},
     {"convert", OPERATOR, 1, {NOTHING}, .happen = raft_convert, .log = MODEL, .in_leaps = 2},
     {"try", OPERATOR, 1, {SERVER}, .to = operator_try},
     {"specify", OPERATOR, 1, {WISH, VALUE}, .between = operator_specify},
     {"cancel", OPERATOR, 1, {SERVER}, .to = postgres_cancel},
     {"empty-list", OPERATOR, 1, {SERVER}, .to = empty_list},
-    {"force", OPERATOR, 2, {SERVER}, .to = force, .in_leaps = 12},
+    {"force", OPERATOR, 2, {SERVER}, .to = force, .in_leaps = 12, .by_clock = 1},
     {"restore-to", OPERATOR, 6, {SERVER, NUMBER}, .between = restore_begin, .in_leaps = 20, .restores = true},
     {"restore-on", SYSTEM, 12, {NOTHING}, .happen = restore_go_on, .in_leaps = 30, .restores = true},
     {"restore-cancel", OPERATOR, 2, {NOTHING}, .happen = restore_cancel, .in_leaps = 4, .restores = true},
+    {"wait", SYSTEM, 0, {NUMBER}, .to = hosts_wait, .routes = true, .by_clock = 1},
+    {"stop-agent", FAULT, 0, {SERVER}, .to = host_stop_agent, .routes = true, .by_clock = 4},
+    {"stall-agent", FAULT, 0, {SERVER, NUMBER}, .between = host_stall_agent, .routes = true, .by_clock = 6},
+    {"upgrade-agent", FAULT, 0, {SERVER}, .to = host_upgrade_agent, .routes = true, .by_clock = 4},
+    {"delay-messages", FAULT, 0, {SERVER, NUMBER}, .between = host_delay_messages, .routes = true, .by_clock = 3},
+    {"reboot", FAULT, 0, {SERVER}, .to = host_reboot, .routes = true, .by_clock = 2},
+    {"mend-agent", REPAIR, 0, {SERVER}, .to = host_mend_agent, .routes = true, .by_clock = 8},
 };
 enum { MOVES = sizeof moves / sizeof moves[0] };
 _Static_assert(sizeof moves / sizeof moves[0] <= MOVES_MAX, "struct marks has a place for each");
@@ -278,7 +287,8 @@ const char *move_name(unsigned move)
 static bool is_of_world(const struct move *move, const struct options *options)
 {
     return move->log != (options->engines != 0 ? MODEL : ENGINES) &&
-           (move->domains[0] != SITE || options->sites != 0) && (!move->restores || options->restores != 0);
+           (move->domains[0] != SITE || options->sites != 0) && (!move->restores || options->restores != 0) &&
+           (!move->routes || options->routes != 0);
 }
 
 bool move_make(struct world *world, const struct choice *choice)
@@ -297,6 +307,7 @@ bool move_make(struct world *world, const struct choice *choice)
                                                         : move->among(world, v[0], v[1], v[2]);
     if (happened) {
         world->moves++;
+        world->accidents += move->sort != SYSTEM;
         world->events++;
         world->marks.moves[choice->move]++;
         check_world(world);
@@ -387,21 +398,29 @@ static unsigned weigh_for_leaps(uint64_t *random, const struct move *move)
     return is_left_out ? 0 : 1 + move->in_leaps / 2 + random_below(random, move->in_leaps);
 }
 
+static unsigned weigh_by_clock(uint64_t *random, const struct move *move)
+{
+    const bool is_left_out = (move->sort == FAULT || move->sort == OPERATOR) && random_below(random, 3) == 0;
+    return move->by_clock == 0 || is_left_out ? 0 : 1 + random_below(random, 2 * move->by_clock);
+}
+
 void odds_draw(uint64_t *random, const struct options *options, enum pace pace, struct odds *ret_odds)
 {
     list_values(options, ret_odds);
     ret_odds->n[0] = ret_odds->n[1] = 0;
     ret_odds->pace = pace;
     const unsigned calm = random_below(random, 5);
-    ret_odds->fault_every = pace == PACE_STEPS     ? 10U << calm
+    ret_odds->fault_every = pace == PACE_CLOCK     ? 2
+                            : pace == PACE_STEPS   ? 10U << calm
                             : pace == PACE_STRIDES ? 2 + (1U << calm)
                                                    : 2 + calm;
     for (uint8_t i = 0; i < MOVES; i++) {
         const struct move *move = &moves[i];
         unsigned weight = !is_of_world(move, options) ? 0
+                          : pace == PACE_CLOCK        ? weigh_by_clock(random, move)
                           : pace == PACE_LEAPS        ? weigh_for_leaps(random, move)
                                                       : weigh(random, move, pace);
-        unsigned urn = move->sort >= FAULT;
+        unsigned urn = move->sort >= (pace == PACE_CLOCK ? STRIDE : FAULT);
         for (; weight > 0 && ret_odds->n[urn] < sizeof ret_odds->lots[0]; weight--) {
             ret_odds->lots[urn][ret_odds->n[urn]++] = i;
         }
@@ -450,7 +469,7 @@ struct choice move_draw(const struct world *world, const struct odds *odds, bool
                         uint64_t *random)
 {
     /* Most leaps end with an entry, so that is nothing special there. */
-    bool is_tempting = after_entry && odds->pace != PACE_LEAPS;
+    bool is_tempting = after_entry && odds->pace != PACE_LEAPS && odds->pace != PACE_CLOCK;
     const unsigned fault_every = is_tempting ? 1 + odds->fault_every / 8 : odds->fault_every;
     struct choice choice = draw(world, odds, fault_every, random);
     for (unsigned i = 0; i < 3 && moves[choice.move].domains[0] == ENTRY && is_going_well(world); i++) {

@@ -18,6 +18,7 @@ enum pace {
     PACE_STEPS, /* Statement by statement: to every race, and to few recoveries. */
     PACE_STRIDES, /* Some moves are many steps of a system that works. Faults are aimed at the primary or the candidate. */
     PACE_LEAPS, /* From one entry of a recovery to another, with an accident at most of them: to long chains of lost candidates. */
+    PACE_CLOCK, /* Seconds pass between accidents, and all that works does so in time: to promises with a deadline. */
 };
 
 /* How often each move is tried, and with which values. Swarm: every seed leaves out some of what can go wrong,

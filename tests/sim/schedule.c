@@ -9,6 +9,7 @@
 
 enum { ACCIDENT_TRIES = 16 }; /* Most that are drawn cannot happen. */
 enum { LAYOUT_TRIES = 16 };
+enum { CLOCK_EVENTS = 4 }; /* So many times more at PACE_CLOCK, where most are ticks. */
 
 #define OPTION_MAP(X)                                                                                        \
     X(servers)                                                                                               \
@@ -26,6 +27,7 @@ enum { LAYOUT_TRIES = 16 };
     X(west)                                                                                                  \
     X(north)                                                                                                 \
     X(other)                                                                                                 \
+    X(routes)                                                                                                \
     X(format)                                                                                                \
     X(restores)                                                                                              \
     X(backlog)                                                                                               \
@@ -55,6 +57,9 @@ static void begin(struct world *world, const struct options *options)
     }
     if (options->rush == 0) {
         calm_settle(world);
+    }
+    if (options->routes != 0) {
+        hosts_init(world);
     }
 }
 
@@ -117,6 +122,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->format = random_below(&aside, 4) == 0 ? 2 : 3;
     options->restores = options->format == 3 && random_below(&aside, 6) == 0;
     options->backlog = random_below(&aside, 3) == 0;
+    options->routes = random_below(&aside, 8) == 0;
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */
@@ -261,7 +267,11 @@ void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan, 
     if (earlier != NULL) {
         take_options(options, earlier);
     }
-    odds_draw(&draft.random, options, draw_pace(&draft.random, plan), &draft.odds);
+    if (options->routes != 0) { /* Its promises are about a cluster that pgregent has adopted. */
+        options->rush = options->hands = options->restores = 0;
+        events *= CLOCK_EVENTS;
+    }
+    odds_draw(&draft.random, options, options->routes != 0 ? PACE_CLOCK : draw_pace(&draft.random, plan), &draft.odds);
     ret_schedule->n = 0;
     begin(world, options);
     if (earlier != NULL) {

@@ -35,7 +35,7 @@ enum {
     LETTERS_MAX = 32, /* Under way from one Raft engine to another. */
     LIST_TEXT = 96,
     ROWS_MAX = 1000,
-    MOVES_MAX = 96,
+    MOVES_MAX = 104,
     SLOW_REPLAY_MS = 200,
     STREAM_TIMEOUT_MS = 59000,
 };
@@ -82,6 +82,7 @@ struct options {
     uint32_t dirty;     /* With stop_hook: a switchover skips the checkpoints where it may. */
     uint32_t fence;     /* No failover without the `fence` hook. */
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
+    uint32_t routes;    /* Time passes evenly, and the agents decide which ports admit clients (hosts.h). */
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
@@ -350,6 +351,7 @@ struct marks {
     uint64_t refusals[REQUEST_KIND_NR]; /* Requests that were refused. */
     uint64_t failures[COMMAND_KIND_NR]; /* Commands that failed, and had to be given again. */
     uint64_t moves[MOVES_MAX];
+    uint64_t routes_checked;      /* By clients, of a primary that had worked for long enough. */
     uint64_t batched;             /* Entries that were proposed together with the one before. */
     uint64_t torn_logs;           /* That a controller started with. */
     uint64_t confirmed_demotes;   /* To a leader that found the primary down. */
@@ -426,6 +428,7 @@ struct world {
     uint64_t last_request;
     uint64_t turns; /* That commands have had. */
     unsigned moves;
+    unsigned accidents;  /* Moves that were faults, repairs or requests. */
     unsigned progress;   /* Statements that did not just look again. */
     char headline[96];   /* Of the move being made, until it is traced. */
     char violation[256]; /* Empty: all is well. */
@@ -760,6 +763,18 @@ bool agent_begin_stop(struct world *world, unsigned at);
 /* The host boots, or the stop is called off. */
 bool agent_end_stop(struct world *world, unsigned at);
 
+/* --- hosts.c */
+void hosts_init(struct world *world);
+/* All that works does so, for 0.8 s times the square of @turns. */
+bool hosts_wait(struct world *world, unsigned turns);
+bool host_stop_agent(struct world *world, unsigned at);
+/* @how is even: its barrier too. */
+bool host_stall_agent(struct world *world, unsigned at, unsigned how);
+bool host_upgrade_agent(struct world *world, unsigned at);
+bool host_delay_messages(struct world *world, unsigned at, unsigned turns);
+bool host_mend_agent(struct world *world, unsigned at);
+bool host_reboot(struct world *world, unsigned at);
+
 /* --- calm.c */
 enum {
     LOOK_EVERY = 8,    /* ticks; so often controllers probe, and operators see what is to be done. */
@@ -767,6 +782,8 @@ enum {
 };
 /* Time passes, and everybody does all there is to do. @tick: counts from 0. */
 void calm_tick(struct world *world, unsigned tick);
+/* The same while faults last, and without operators. */
+void calm_tick_unattended(struct world *world);
 /* Everybody gets on, as far as the faults that there are allow it, for the square of @turns steps at most. Where nobody has
  * anything to do, some time passes first. */
 bool calm_go_on(struct world *world, unsigned turns);
