@@ -5,7 +5,7 @@ import pytest
 
 from lab.client import Client
 from lab.guides import adapt, blocks, check_output, fenced, outputs
-from lab.installation import PASSWORD, Installation
+from lab.installation import PASSWORD, Installation, ask
 from lab.machines import Machine
 from lab.procedures import switch_over
 from lab.waits import wait_for
@@ -32,9 +32,8 @@ def test_balancer_follows_the_primary(lab):
     balancer.run(restart)
     writer = Client(site.application, dsn)
     read_dsn = adapt(dsn, {"port=5000 target_session_attrs=read-write": "port=5001"})
-    reader = Client(site.application, read_dsn, reads=True)
     writer.wait_write(db1.address)
-    reader.wait_write(other_than=db1.address)
+    wait_for(lambda: ask(site.application, read_dsn, "SELECT pg_is_in_recovery()"), "readers get a standby")
     check_output(*outputs("load-balancer.md", "3. See that it works"), wait_answer(db1))
 
     pooled = Client(site.application, adapt(dsn, {"port=5000": "port=6432"}))
@@ -46,9 +45,17 @@ def test_balancer_follows_the_primary(lab):
     pooled_ledger = pooled.stop()
 
     began = time.monotonic()
+    db1.run("systemctl stop pgregent-agent")
+    time.sleep(5)  # Its check has failed three times.
+    wait_answer(db1)
+    assert writer.failures(began) == []
+    db1.run("systemctl start pgregent-agent")
+    site.wait_healthy(can_fail_over=True)
+
+    began = time.monotonic()
     switch_over(site, db2)
     writer.wait_write(db2.address)
-    reader.wait_write(other_than=db2.address)
+    wait_for(lambda: ask(site.application, read_dsn, "SELECT pg_is_in_recovery()"), "readers get a standby")
     wait_answer(db2)
     print(f"writes stopped for {writer.longest_gap(began):.1f} s in the switchover")
 
