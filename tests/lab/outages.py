@@ -51,7 +51,7 @@ EVENTS = {event.name: event for event in (
     Event("last", "The last standby loses power", DEGRADE_AFTER_S + 3, Installation.without_last_standby),
     Event("last-cut", "The last standby is cut off", DEGRADE_AFTER_S + 3,
           functools.partial(Installation.without_last_standby, how=Installation.cut_off)),
-    Event("power", "The host loses power", 10, Installation.without_power, moves=True, is_failure=True),
+    Event("power", "The host loses power", 6, Installation.without_power, moves=True, is_failure=True),
     Event("cut", "The host is cut off from the other two", 10, Installation.cut_off, moves=True, is_failure=True),
     Event("disk", "The host's disk is full", 5, Installation.full_disk, moves=True, is_failure=True),
     Event("postmaster", "The postmaster is killed", 5, Installation.kill_postmaster, is_failure=True,
@@ -89,7 +89,7 @@ def install_in_two_sites(lab):
 SPECIAL_EVENTS = {event.name: event for event in (
     Event("hung", "The disk hangs under write load", 25, Installation.hung_disk_under_load, moves=True,
           is_failure=True, is_doubted=True, install=functools.partial(Installation, machine_type=MachineWithDisk)),
-    Event("power-cooldown", "The host loses power during the cooldown", 12, Installation.without_power, moves=True,
+    Event("power-cooldown", "The host loses power during the cooldown", 8, Installation.without_power, moves=True,
           is_failure=True, install=install_in_cooldown),
     Event("cut-cooldown", "The host is cut off during the cooldown", 12, Installation.cut_off, moves=True,
           is_failure=True, install=install_in_cooldown),
