@@ -230,7 +230,8 @@ MUTANTS = [
            simulator=True, kept=True, run="build/mutants/tests/unit/test_core_restore"),
     Mutant("a1-successor-ignored", "a primary that knows of its successor keeps its clients", simulator=True),
     Mutant("a1-candidate-stays-open", "a candidate that is cut off counts as promoted by an operator", simulator=True),
-    Mutant("a1-majority-suffices", "an old primary stays open while it hears most agents", simulator=True),
+    Mutant("a1-majority-suffices", "an old primary stays open while it hears most agents", simulator=True,
+           kept=True),
     Mutant("a1-no-lease", "a host on which no program runs keeps its clients", simulator=True),
     Mutant("a2-minority-always-closes", "a primary that hears too few others closes although it commits", simulator=True),
     Mutant("a2-orders-never-lapse", "the order of a stalled agent holds for ever", simulator=True),
@@ -241,7 +242,7 @@ MUTANTS = [
     Mutant("a3-any-route", "a PgBouncer that leads to the wrong server stays open", simulator=True),
     Mutant("a3-unreachable-ignored", "a PgBouncer that cannot reach a working primary stays open", simulator=True),
     Mutant("a4-any-writable-server", "/primary passes on any server that is not in recovery", simulator=True),
-    Mutant("a5-holder-stays", "no host gives up the virtual address", simulator=True),
+    Mutant("a5-nobody-claims", "the primary leaves the virtual address to a stand-in", simulator=True),
 ]
 
 

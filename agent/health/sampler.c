@@ -160,6 +160,7 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
                             : strtol(PQgetvalue(result, 0, FREE_CONNECTIONS), NULL, 10);
     *sampler->sample = (struct sample){
         .is_running = true,
+        .is_failing = sampler->has_failed_login,
         .is_full = n_free <= 0,
         .is_nearly_full = n_free <= FEW_CONNECTIONS,
         .is_standby = *PQgetvalue(result, 0, STANDBY) == 't',
@@ -267,37 +268,54 @@ static void on_open(struct pg_session *session, void *data, const struct error *
     send_question(data);
 }
 
-void sampler_ask(struct sampler *sampler)
+static void on_test(struct pg_session *session, void *data, const struct error *err)
+{
+    struct sampler *sampler = data;
+    sampler->is_testing = false;
+    sampler->has_failed_login = err != NULL && is_servers_fault(err);
+    pg_session_close(session);
+}
+
+static bool log_in(struct sampler *sampler, const char *name, pg_session_cb on_done,
+                   struct pg_session **ret_session)
 {
     struct postmaster postmaster;
     char host[PATH_MAX];
+    if (!postmaster_read(sampler->config->data_dir, &postmaster) || strcmp(postmaster.status, "ready") != 0) {
+        return false;
+    }
+    /* A fence leaves sessions with this name's prefix alone. */
+    const struct pg_target target = {.host = postmaster_host(&postmaster, sampler->config->data_dir, host),
+                                     .port = postmaster.port,
+                                     .dbname = "postgres",
+                                     .application_name = name,
+                                     .dsn = *sampler->config->health_dsn != '\0' ? sampler->config->health_dsn
+                                                                                 : NULL};
+    return pg_session_open(sampler->loop, &target, SAMPLE_TIMEOUT_MS, on_done, sampler, ret_session) ==
+           ERR_OK;
+}
+
+void sampler_ask(struct sampler *sampler)
+{
+    struct pg_session *test;
     if (sampler->is_busy) {
         return;
     }
     sampler->is_busy = true;
-    if (sampler->session != NULL &&
-        (!sampler->tests_logins || clock_now_ms() - sampler->opened_ms < LOGIN_EVERY_MS)) {
-        send_question(sampler);
+    sampler->has_failed_login &= sampler->tests_logins && sampler->session != NULL;
+    if (sampler->session == NULL) {
+        sampler->is_prepared = false;
+        (void)memcpy(sampler->session_name, sampler->name, sizeof sampler->name);
+        if (!log_in(sampler, sampler->name, on_open, &sampler->session)) {
+            sampler->session = NULL;
+            fail(sampler, NULL);
+        }
         return;
     }
-    close_session(sampler);
-    sampler->opened_ms = clock_now_ms();
-    sampler->is_prepared = false;
-    (void)memcpy(sampler->session_name, sampler->name, sizeof sampler->name);
-    if (!postmaster_read(sampler->config->data_dir, &postmaster) || strcmp(postmaster.status, "ready") != 0) {
-        fail(sampler, NULL);
-        return;
+    if (sampler->tests_logins && !sampler->is_testing &&
+        clock_now_ms() - sampler->tested_ms >= LOGIN_EVERY_MS) {
+        sampler->tested_ms = clock_now_ms();
+        sampler->is_testing = log_in(sampler, sampler->session_name, on_test, &test);
     }
-    /* A fence leaves sessions with this prefix alone. */
-    const struct pg_target target = {.host = postmaster_host(&postmaster, sampler->config->data_dir, host),
-                                     .port = postmaster.port,
-                                     .dbname = "postgres",
-                                     .application_name = sampler->name,
-                                     .dsn = *sampler->config->health_dsn != '\0' ? sampler->config->health_dsn
-                                                                                 : NULL};
-    if (pg_session_open(sampler->loop, &target, SAMPLE_TIMEOUT_MS, on_open, sampler, &sampler->session) !=
-        ERR_OK) {
-        sampler->session = NULL;
-        fail(sampler, NULL);
-    }
+    send_question(sampler);
 }

@@ -22,7 +22,7 @@ struct sampler {
     /* The application_name that the session takes with the next sample, and the one that it has. */
     char name[64], session_name[64];
 
-    bool tests_logins; /* The session is replaced every LOGIN_EVERY_MS. */
+    bool tests_logins; /* Every LOGIN_EVERY_MS, with a second session. */
 
     bool is_busy;
     /* Private. */
@@ -30,7 +30,8 @@ struct sampler {
     struct pg_query query;
     bool is_prepared, has_complained;
     uint64_t asked_ms, previous_ms; /* When this sample and the one before were asked for. */
-    uint64_t opened_ms;
+    uint64_t tested_ms;
+    bool is_testing, has_failed_login;
     uint64_t noted_lsn, noted_ms, due_lsn; /* A recent position, and the one before, for is_stalled. */
     unsigned n_replies;
     struct reply replies[STANDBYS_MAX];

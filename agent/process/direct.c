@@ -15,15 +15,14 @@
 #include "base/address.h"
 #include "base/clock.h"
 
-enum {
-    LOOK_EVERY_MS = 4000
-}; /* For new processes of PostgreSQL and PgBouncer, while clients are admitted. */
+enum { LOOK_EVERY_MS = 4000 }; /* For new processes of PostgreSQL and PgBouncer. */
 
 static struct {
     struct barrier_order order;
     unsigned n_admitted; /* Ever. In a full list the oldest host gives way. */
     int fd;              /* To the barrier, or -1. */
     uint64_t sent_ms;    /* 0: the order has changed since. */
+    uint64_t looked_ms;  /* For PgBouncer. */
     bool is_closed, has_complained;
 } direct = {.fd = -1};
 
@@ -85,7 +84,7 @@ void direct_describe(struct barrier_status *ret_status)
 
 static void complain(const struct port *port, int error)
 {
-    if (port_is_closed(port) && !direct.has_complained) {
+    if (port_is_closed(port) && direct.order.postmaster != 0 && !direct.has_complained) {
         log_warning(
             "barrier.failed",
             "reason_code=server_unguarded message=\"%s\" hint=\"See systemctl status pgregent-barrier.\" "
@@ -125,25 +124,30 @@ static bool is_connected(void)
     return connect(direct.fd, (const struct sockaddr *)&address, sizeof address) == 0;
 }
 
+/* 0: none listens yet. */
+static pid_t find_postmaster(const struct agent_config *config)
+{
+    struct postmaster postmaster;
+    return postmaster_read(config->data_dir, &postmaster) && *postmaster.status != '\0' ? postmaster.pid : 0;
+}
+
 static void send_order(const struct agent_config *config, const struct port *port)
 {
     const struct routing *routing = health_routing();
-    struct postmaster postmaster;
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
         direct_admit_host(PHRASE("%.*s", (int)strcspn(peer->server, " "), peer->server));
     }
-    const bool is_listening = postmaster_read(config->data_dir, &postmaster) && *postmaster.status != '\0';
-    direct.order.postmaster = is_listening ? postmaster.pid : 0;
-    /* A server that is closed may start at any moment. */
-    direct.sent_ms = is_listening || !port_is_closed(port) ? clock_now_ms() : 0;
+    direct.order.postmaster = find_postmaster(config);
+    direct.sent_ms = clock_now_ms();
     if (!is_connected()) {
-        if (is_listening) {
-            complain(port, errno);
-        }
+        complain(port, errno);
         hang_up(port);
         return;
     }
-    direct.order.pooler = pooler_find_process(config);
+    if (direct.sent_ms - direct.looked_ms >= LOOK_EVERY_MS || direct.order.rules.action == BARRIER_DELAY) {
+        direct.looked_ms = direct.sent_ms;
+        direct.order.pooler = pooler_find_process(config);
+    }
     (void)send(direct.fd, &direct.order, sizeof direct.order, MSG_NOSIGNAL);
 }
 
@@ -182,8 +186,10 @@ void direct_obey(const struct agent_config *config, const struct decision *decis
         direct.sent_ms = 0;
         direct.has_complained &= port_is_closed(&decision->server);
     }
+    /* A former primary may start again at any moment. */
     if (clock_now_ms() - direct.sent_ms >=
-        (rules->action == BARRIER_ADMIT ? LOOK_EVERY_MS : RENEW_EVERY_MS)) {
+            (rules->action == BARRIER_ADMIT ? LOOK_EVERY_MS : RENEW_EVERY_MS) ||
+        (rules->action == BARRIER_RESET && find_postmaster(config) != direct.order.postmaster)) {
         send_order(config, &decision->server);
     }
 }

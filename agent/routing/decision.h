@@ -92,7 +92,7 @@ struct decision {
     char former_route[PEER_ADDRESS_SIZE];
     bool wants_sample; /* Sooner than REPORT_EVERY_MS, */
     bool wants_report; /* and the other agents are to be told. */
-    bool wants_login;  /* The samples are to use a new session every LOGIN_EVERY_MS. */
+    bool wants_login;  /* A new session is to be tried every LOGIN_EVERY_MS. */
 
     /* Private. */
     char route[PEER_ADDRESS_SIZE];

@@ -76,7 +76,7 @@ void decide_vip(struct decision *decision, const struct routing *routing, const 
     bool has_lost_pooler = time_without(has_pooler, &last->served_ms, now_ms) >=
                            (facts->is_pooler_stopped ? VIP_RESTART_MS : VIP_CRASH_MS);
     bool lacks_pooler = facts->holds ? has_lost_pooler : !has_pooler;
-    bool claims = facts->is_possible && is_primary &&
+    bool claims = facts->is_possible && is_primary && !MUTANT("a5-nobody-claims") &&
                   !(lacks_pooler && (others.any.can_stand_in || (is_new && !facts->holds)));
     bool is_useless =
         time_without(is_primary || can_stand_in || is_recovering, &last->useful_ms, now_ms) >= VIP_RESTART_MS;
@@ -90,7 +90,7 @@ void decide_vip(struct decision *decision, const struct routing *routing, const 
         order = waits ? VIP_OFFER : VIP_CLAIM;
     } else if (facts->holds) {
         bool yields = others.any.claims && (pooler != SERVICE_REROUTING || claimed_ms >= VIP_REROUTE_MS);
-        order = (is_primary || is_useless || yields) && !MUTANT("a5-holder-stays") ? VIP_RELEASE : VIP_OFFER;
+        order = is_primary || is_useless || yields ? VIP_RELEASE : VIP_OFFER;
     } else {
         bool is_due = vacant_ms > (uint64_t)others.n_ahead * VIP_TURN_MS;
         order =

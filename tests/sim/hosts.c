@@ -158,7 +158,6 @@ static void take_sample(struct world *world, unsigned at)
     const struct server *server = &world->servers[at];
     struct host *host = &sim_hosts[at];
     struct sample *sample = &host->routing.local;
-    host->session = host->decision.wants_login ? 0 : host->session;
     host->session = server->up && (!server->deaf || host->session == server->life) ? server->life : 0;
     (void)memset(sample, 0, offsetof(struct sample, standbys));
     sample->epoch = server->disk.file.stamp_epoch;
@@ -168,6 +167,7 @@ static void take_sample(struct world *world, unsigned at)
     }
     postgres_hear_standbys(world, at);
     sample->is_running = true;
+    sample->is_failing = host->decision.wants_login && server->deaf;
     sample->epoch = server->loaded.stamp_epoch;
     sample->is_standby = server->in_recovery;
     sample->is_fenced = server->loaded.list == LIST_FENCED;

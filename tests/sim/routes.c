@@ -123,16 +123,21 @@ static bool may_not_know(const struct world *world, unsigned at)
            (world->servers[at].given_up || world->lists[world->servers[at].loaded.list].acks == 0);
 }
 
-/* Its ports stay open for readers while all that it hears says that the primary is down. */
+/* Its ports stay open for readers while the leader, or else a majority, seems to have lost the primary too. */
 static bool is_down_for(const struct world *world, unsigned at, unsigned primary)
 {
     const struct routing *routing = &sim_hosts[at].routing;
     if (at == primary || world->servers[at].paused || network_open(world, HOST_OF(at), HOST_OF(primary))) {
         return false;
     }
+    unsigned n_heard = 1;
+    for (unsigned i = 0; i < routing->n_peers; i++) {
+        n_heard += routing_is_fresh(routing->peers[i].heard_ms, world->now_ms);
+    }
     return routing_is_fresh(routing->leader_ms, world->now_ms)
                ? !routing->is_primary_up
-               : !peer_claims_primary(&routing->peers[primary - (primary > at)], world->now_ms);
+               : 2 * n_heard > world->options.servers &&
+                     !peer_claims_primary(&routing->peers[primary - (primary > at)], world->now_ms);
 }
 
 static void check_closed(struct world *world, unsigned at)
@@ -157,7 +162,11 @@ static void check_clients(struct world *world, unsigned primary)
         const struct host *host = &sim_hosts[at];
         if (is_guarded(world, at) && !may_not_know(world, at) && !is_down_for(world, at, primary)) {
             direct |= NODE_BIT(at);
-            pooled |= may_not_know(world, host->route) ? 0 : NODE_BIT(at);
+            /* The old primary's agent may be the only one that this host hears of it from. */
+            const bool is_misled = is_replaced(world, host->route) &&
+                                   (may_not_know(world, host->route) || !is_guarded(world, host->route)) &&
+                                   strcmp(host->routing.primary, sim_hosts[primary].config.node) != 0;
+            pooled |= is_misled ? 0 : NODE_BIT(at);
         }
         has_pooler |= at == primary && is_guarded(world, at) && host->route == primary;
     }
