@@ -16,6 +16,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 
+#define REFUSE "refuse connections, which takes CAP_NET_ADMIN and Linux 5.13 with nf_tables"
+
 enum {
     AGENTS_MAX = 16, /* A host may run several servers. */
     SWEEP_EVERY_MS = 250,
@@ -70,7 +72,7 @@ static int replace_table(struct post *post)
     }
     table_remove(&former);
     if (error != 0) {
-        complain("refuse connections", error);
+        complain(REFUSE, error);
     }
     return error;
 }
@@ -140,7 +142,7 @@ static void rehearse(void)
     error = error != 0 ? error : table_create(&order, &(struct listeners){.n = 1}, &none, &table);
     table_remove(&table);
     if (error != 0) {
-        complain("refuse connections, which takes CAP_NET_ADMIN and Linux 5.13 with nf_tables", error);
+        complain(REFUSE, error);
     }
 }
 

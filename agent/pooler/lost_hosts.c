@@ -13,7 +13,6 @@
 
 enum {
     SILENT_ATTEMPTS = 3, /* One is enough when the hook has taken the server out of the routes. */
-    HUNG_ATTEMPTS = 3,   /* A busy server may miss one. */
     SWEEP_EVERY_MS = 1000,
     DROPPED_EVERY_MS = 2000,
     DROPPED_RETRANSMITS = 5, /* The kernel gets there after 6 s. */
@@ -165,7 +164,6 @@ void lost_hosts_tick(uv_loop_t *loop, const struct routing *routing, const struc
         struct reach *reach = &hosts[i].reach;
         bool is_overdue = i < routing->n_peers && clock_now_ms() - peer->heard_ms > OVERDUE_MS;
         reach->loop = loop;
-        reach->awaits_answer = true;
         reach_tick(reach, is_overdue ? peer->server : "");
         if (reach->n_unanswered == 0) {
             hosts[i].n_handled = 0;

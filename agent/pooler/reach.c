@@ -22,8 +22,8 @@ static void end_attempt(struct reach *reach, int status)
     reach->n_silent = is_silent ? reach->n_silent + 1 : 0;
     reach->n_unanswered = is_silent || is_hung ? reach->n_unanswered + 1 : 0;
     reach->silent_address = reach->address;
-    reach->has_failed = status != 0;
-    reach->n_failures += reach->has_failed;
+    reach->has_failed = is_hung ? reach->n_unanswered >= HUNG_ATTEMPTS : status != 0;
+    reach->n_failures += status != 0;
     if (reach->state == REACH_CONNECTING || reach->state == REACH_AWAITING) {
         reach->state = REACH_CLOSING;
         uv_close((uv_handle_t *)&reach->socket, on_closed);
@@ -60,7 +60,7 @@ static bool await_answer(struct reach *reach)
 static void on_connected(uv_connect_t *connect, int status)
 {
     struct reach *reach = connect->data;
-    if (status == 0 && reach->awaits_answer && await_answer(reach)) {
+    if (status == 0 && await_answer(reach)) {
         reach->state = REACH_AWAITING;
     } else if (status != UV_ECANCELED) {
         end_attempt(reach, status);

@@ -1,18 +1,19 @@
-/* Whether a TCP port accepts connections. PostgreSQL logs nothing about one that is closed without a word. */
+/* Whether a TCP port accepts connections. The kernel does so also for a process that hangs, so an attempt waits
+ * until that closes its side. PostgreSQL logs nothing about one that is closed without a word. */
 #ifndef AGENT_REACH_H
 #define AGENT_REACH_H
 
 #include "agent/routing/evidence.h"
 #include "base/resolve.h"
 
+enum { HUNG_ATTEMPTS = 3 }; /* A busy server may miss one. */
+
 /* All zeroes, with @loop set, is ready. */
 struct reach {
     uv_loop_t *loop;
-    bool
-        awaits_answer; /* The kernel accepts connections for a process that hangs, so wait until it closes ours. */
-    bool has_failed;                    /* The last attempt. */
-    unsigned n_silent;                  /* The last attempts in a row that were not even refused. */
-    unsigned n_unanswered;              /* The same, with those that only the kernel accepted. */
+    bool has_failed;       /* The last attempt, or HUNG_ATTEMPTS that only the kernel accepted. */
+    unsigned n_silent;     /* The last attempts in a row that were not even refused. */
+    unsigned n_unanswered; /* The same, with those that only the kernel accepted. */
     struct sockaddr_in6 silent_address; /* Of the last of those. It can be a sockaddr_in. */
     char server[PEER_ADDRESS_SIZE];     /* Which all that is about. */
 

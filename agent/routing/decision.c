@@ -74,8 +74,8 @@ static bool works_for_others(const struct routing *routing, struct target target
 bool decision_needs_probe(const struct routing *routing, const char *route)
 {
     const struct peer *peer = routing_find_target(routing, route).peer;
-    return peer != NULL && (!routing->local.is_streaming || routing->is_indirect ||
-                            strcmp(peer->name, routing->primary) != 0);
+    return peer != NULL &&
+           (!routing->local.is_streaming || !routing->is_direct || strcmp(peer->name, routing->primary) != 0);
 }
 
 static bool is_confirmed(const struct routing *routing, struct target target, uint64_t now_ms)

@@ -57,7 +57,7 @@ static void set_primary(struct routing *routing, const char *name, uint32_t epoc
     if (strcmp(routing->primary, name) != 0 || routing->primary_epoch != epoch) {
         (void)text_format(routing->primary, sizeof routing->primary, "%s", name);
         routing->primary_epoch = epoch;
-        routing->is_settled = routing->is_attached = routing->is_in_history = routing->is_indirect = false;
+        routing->is_settled = routing->is_attached = routing->is_in_history = routing->is_direct = false;
         routing->primary_heard_ms = routing->primary_lsn = 0;
     }
     routing->is_settled |= is_settled;
@@ -145,7 +145,7 @@ void routing_hear_peer(struct routing *routing, const char *name, const struct p
     const enum sync_state sync = find_own_sync(routing, report);
     routing->primary_heard_ms = now_ms;
     routing->primary_lsn = report->lsn;
-    routing->is_indirect = sync == SYNC_UNKNOWN;
+    routing->is_direct = sync != SYNC_UNKNOWN;
     routing->is_attached |= sync != SYNC_UNKNOWN;
     routing->sync = sync != SYNC_UNKNOWN ? sync : SYNC_ASYNC;
 }

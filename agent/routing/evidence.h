@@ -101,8 +101,8 @@ struct routing {
     uint64_t primary_heard_ms, primary_lsn;
     enum sync_state sync; /* This node's, on the primary. */
     bool is_attached;     /* The primary or the leader has seen it streaming. */
-    bool is_indirect; /* The primary's last report did not have it, as if it streams from another standby. */
-    bool is_in_history; /* The leader last saw it streaming. */
+    bool is_direct;       /* The primary's last report had it, so it does not stream from another standby. */
+    bool is_in_history;   /* The leader last saw it streaming. */
 };
 
 /* Call the first every REPORT_EVERY_MS, and the second before a message is heard. After a stall of the process or its

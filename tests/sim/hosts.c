@@ -205,6 +205,7 @@ static struct host_facts look(const struct world *world, unsigned at)
                    .route = route,
                    .file_route = route,
                    .is_unreachable = !world->servers[host->route].up ||
+                                     host->n_unanswered * DECIDE_EVERY_MS >= HUNG_MS ||
                                      !network_open(world, HOST_OF(at), HOST_OF(host->route)),
                    .holds_no_client = !world->pooler.paused},
         .vip = {.is_configured = true,
@@ -228,6 +229,7 @@ static void run_agent(struct world *world, unsigned at)
     if (is_due || decision->wants_sample || decision->wants_report) {
         take_sample(world, at);
     }
+    host->n_unanswered = world->servers[host->route].paused ? host->n_unanswered + 1 : 0;
     const struct host_facts facts = look(world, at);
     decide(decision, &host->routing, &facts, world->now_ms);
     if (decision->pooler.state != host->gate || decision->barrier.action != host->table.rules.action) {

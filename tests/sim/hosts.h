@@ -7,7 +7,7 @@
 #include "tests/sim/world.h"
 #include "vip/ownership.h"
 
-enum { MESSAGES_MAX = 32, QUORUM_CHECK_MS = 1000, LATE_MS = 700, LATEST_MS = 4 * LATE_MS };
+enum { MESSAGES_MAX = 32, HUNG_MS = 3000, QUORUM_CHECK_MS = 1000, LATE_MS = 700, LATEST_MS = 4 * LATE_MS };
 
 enum agent_state { AGENT_RUNS, AGENT_STOPPED, AGENT_STALLED, AGENT_STALLED_WITH_BARRIER };
 
@@ -35,7 +35,8 @@ struct host {
     struct decision decision;
     struct kernel_table table;
     enum port_state gate;
-    unsigned route; /* Of PgBouncer. */
+    unsigned route;        /* Of PgBouncer. */
+    unsigned n_unanswered; /* Decisions for which only the kernel there has run. */
     struct ownership address;
     uint64_t told[CONTROLLERS]; /* What each has last announced. */
     unsigned first, n;

@@ -102,11 +102,12 @@ static bool is_working(const struct world *world, unsigned at)
             routing_is_fresh(sim_hosts[at].routing.controller_ms, world->now_ms));
 }
 
-/* Does its agent run, or its kernel stand in? */
+/* Does its agent run, or its kernel stand in? Nobody looks after a node that was removed. */
 static bool is_guarded(const struct world *world, unsigned at)
 {
-    return world->servers[at].paused ? sim_hosts[at].table.rules.has_lease
-                                     : sim_hosts[at].agent == AGENT_RUNS;
+    const bool is_watched =
+        world->servers[at].paused ? sim_hosts[at].table.rules.has_lease : sim_hosts[at].agent == AGENT_RUNS;
+    return is_watched && *world->truth.nodes[at].spec.name != '\0';
 }
 
 static bool is_replaced(const struct world *world, unsigned at)
@@ -127,7 +128,11 @@ static bool may_not_know(const struct world *world, unsigned at)
 static bool is_down_for(const struct world *world, unsigned at, unsigned primary)
 {
     const struct routing *routing = &sim_hosts[at].routing;
-    if (at == primary || world->servers[at].paused || network_open(world, HOST_OF(at), HOST_OF(primary))) {
+    if (at == primary || world->servers[at].paused) {
+        return false;
+    }
+    const bool is_claimed = peer_claims_primary(&routing->peers[primary - (primary > at)], world->now_ms);
+    if (network_open(world, HOST_OF(at), HOST_OF(primary)) && (is_claimed || routing->local.is_streaming)) {
         return false;
     }
     unsigned n_heard = 1;
@@ -136,8 +141,7 @@ static bool is_down_for(const struct world *world, unsigned at, unsigned primary
     }
     return routing_is_fresh(routing->leader_ms, world->now_ms)
                ? !routing->is_primary_up
-               : 2 * n_heard > world->options.servers &&
-                     !peer_claims_primary(&routing->peers[primary - (primary > at)], world->now_ms);
+               : 2 * n_heard > world->options.servers && !is_claimed;
 }
 
 static void check_closed(struct world *world, unsigned at)
@@ -163,8 +167,7 @@ static void check_clients(struct world *world, unsigned primary)
         if (is_guarded(world, at) && !may_not_know(world, at) && !is_down_for(world, at, primary)) {
             direct |= NODE_BIT(at);
             /* The old primary's agent may be the only one that this host hears of it from. */
-            const bool is_misled = is_replaced(world, host->route) &&
-                                   (may_not_know(world, host->route) || !is_guarded(world, host->route)) &&
+            const bool is_misled = (may_not_know(world, host->route) || !is_guarded(world, host->route)) &&
                                    strcmp(host->routing.primary, sim_hosts[primary].config.node) != 0;
             pooled |= is_misled ? 0 : NODE_BIT(at);
         }
