@@ -108,7 +108,7 @@ def test_a_wal_limit_that_the_disk_cannot_hold_is_named_and_lowered(site):
     machine.sql("SELECT pg_reload_conf()")
     wait_for(lambda: "max_slot_wal_keep_size is 943718400 MB" in machine.run("pgregent check main", expect=None),
              "check names the limit", every=1)
-    assert "Lower max_slot_wal_keep_size" in machine.run("pgregent join --yes")
+    assert "Set max_slot_wal_keep_size" in machine.run("pgregent join --yes")
     assert "900TB" not in machine.run(f"cat {machine.etc}/postgresql.conf")
     assert "nothing to do" in machine.run("pgregent join")
 
