@@ -30,7 +30,7 @@ struct post {
     struct table table;
     struct barrier_order order;
     int error; /* Of that order. */
-    uint64_t ordered_ms, looked_ms;
+    uint64_t ordered_ms, looked_ms, swept_ms;
     bool has_complained;
 };
 
@@ -112,6 +112,18 @@ static bool resets(const struct post *post)
            (rules->is_final || clock_now_ms() - post->ordered_ms < LEASE_MS);
 }
 
+static void note_stall(struct post *post)
+{
+    const uint64_t now = clock_now_ms();
+    if (post->order.rules.has_lease && post->swept_ms != 0 && now - post->swept_ms >= LEASE_MS) {
+        log_warning(
+            "barrier.stalled",
+            "reason_code=server_closed msg=\"the barrier did not run for %u s; unless PostgreSQL or PgBouncer did, the kernel has reset their clients\"",
+            (unsigned)((now - post->swept_ms) / 1000));
+    }
+    post->swept_ms = now;
+}
+
 static void sweep(struct post *post)
 {
     /* A lease that cannot be renewed must not run out. The agent then gives its order again. */
@@ -159,6 +171,7 @@ static void serve(int listener, struct post posts[AGENTS_MAX])
     fds[AGENTS_MAX] = (struct pollfd){.fd = vacant != NULL ? listener : -1, .events = POLLIN};
     (void)poll(fds, AGENTS_MAX + 1, timeout_ms);
     for (unsigned i = 0; i < AGENTS_MAX; i++) {
+        note_stall(&posts[i]);
         if (fds[i].revents != 0 && !take_order(&posts[i])) {
             lift(&posts[i]);
         } else if (posts[i].ordered_ms != 0) {

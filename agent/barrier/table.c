@@ -41,7 +41,7 @@ static struct {
     struct nlmsghdr *message;        /* The last. */
     struct nlattr *nests[DEPTH_MAX]; /* The attributes that are open. */
     unsigned depth;
-    char table[48];
+    char table[32];
 } batch;
 
 /* --- Messages */
@@ -299,8 +299,10 @@ static void add_rules(const struct barrier_rules *rules, const struct listener *
 static void compose(const struct barrier_order *order, const struct listeners *server,
                     const struct listeners *pooler, uint16_t renewal_port)
 {
+    /* Operators save `nft list ruleset` and load it again, which fails for a table that has an owner. With the blank at the
+     * end of its name, they load another table, which ends with the program nft. */
     static unsigned serial;
-    (void)text_format(batch.table, sizeof batch.table, "pgregent_barrier_%d_%u", getpid(), serial++);
+    (void)text_format(batch.table, sizeof batch.table, "pgregent_barrier_%u ", serial++);
     batch.size = 0;
     begin_message(NFNL_MSG_BATCH_BEGIN, 0);
 
