@@ -102,12 +102,13 @@ static bool is_working(const struct world *world, unsigned at)
             routing_is_fresh(sim_hosts[at].routing.controller_ms, world->now_ms));
 }
 
-/* Does its agent run, or its kernel stand in? Nobody looks after a node that was removed. */
+/* Does its agent run, or its kernel stand in? Nobody looks after a node that was removed, or has no stamp yet. */
 static bool is_guarded(const struct world *world, unsigned at)
 {
     const bool is_watched =
         world->servers[at].paused ? sim_hosts[at].table.rules.has_lease : sim_hosts[at].agent == AGENT_RUNS;
-    return is_watched && *world->truth.nodes[at].spec.name != '\0';
+    return is_watched && *world->truth.nodes[at].spec.name != '\0' &&
+           world->servers[at].disk.file.stamp_epoch != 0;
 }
 
 static bool is_replaced(const struct world *world, unsigned at)
