@@ -72,9 +72,9 @@ static const struct field pooler_fields[] = {FIELD_ENUM(struct pooler_status, st
                                              FIELD_JSON(struct pooler_status, findings), FIELD_END};
 static const struct schema pooler_schema = SCHEMA("pooler", struct pooler_status, pooler_fields);
 
-static const struct field barrier_fields[] = {
-    FIELD_TEXT(struct barrier_status, failure, .is_prose = true),
-    FIELD_BOOL(struct barrier_status, refuses_for_full_server, .key = "full"), FIELD_END};
+static const struct field barrier_fields[] = {FIELD_TEXT(struct barrier_status, failure, .is_prose = true),
+                                              FIELD_BOOL(struct barrier_status, is_closed, .key = "closed"),
+                                              FIELD_END};
 static const struct schema barrier_schema = SCHEMA("barrier", struct barrier_status, barrier_fields);
 
 static const struct field vip_fields[] = {FIELD_ENUM(struct vip_status, state, vip_state_names),
@@ -101,6 +101,7 @@ static const struct field agent_status_fields[] = {
     FIELD_STRUCT(struct agent_status, server, server_schema),
     FIELD_TEXT(struct agent_status, vacant, .is_prose = true),
     FIELD_U32(struct agent_status, port),
+    FIELD_BOOL(struct agent_status, is_full, .key = "full"),
     FIELD_STRUCT(struct agent_status, startup, startup_schema, FIELD_IF(struct agent_status, has_startup)),
     FIELD_STRUCT(struct agent_status, pooler, pooler_schema),
     FIELD_STRUCT(struct agent_status, barrier, barrier_schema),

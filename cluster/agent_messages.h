@@ -104,7 +104,7 @@ struct pooler_status {
 
 struct barrier_status {
     char failure[AGENT_REASON_SIZE / 2]; /* Empty: it works, or none is expected. */
-    bool refuses_for_full_server;
+    bool is_closed;
 };
 
 struct vip_status {
@@ -132,7 +132,8 @@ struct agent_status {
     struct server_status server;
     char vacant[AGENT_REASON_SIZE / 2]; /* Its data_dir, if no server runs there. */
     uint32_t port;                      /* On which that server accepts connections; 0: it does not. */
-    bool has_startup;                   /* Its start has made progress. */
+    bool is_full;     /* That server is a standby without free connections for ordinary roles. */
+    bool has_startup; /* Its start has made progress. */
     struct startup_status startup;
     struct pooler_status pooler;
     struct barrier_status barrier;

@@ -91,6 +91,7 @@ static void answer_status(struct client *client)
     const struct agent_config *config = &client->agent->config;
     struct postmaster postmaster;
     struct agent_status status = {.version = PGREGENT_VERSION,
+                                  .is_full = health_routing()->local.is_full,
                                   .is_locked_out = own_roles_are_locked_out(),
                                   .progress = lock_read_progress(config->state_dir),
                                   .settings = trial_describe(config),

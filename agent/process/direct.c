@@ -70,7 +70,7 @@ bool direct_is_guarded(void)
 void direct_describe(struct barrier_status *ret_status)
 {
     const char *wish = getenv("PGREGENT_BARRIER");
-    ret_status->refuses_for_full_server = direct.is_closed && health_routing()->local.is_full;
+    ret_status->is_closed = direct.is_closed;
     if (wish == NULL || strcmp(wish, "expected") != 0) {
         return;
     }

@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/problem.h"
+#include "cluster/agent_messages.h"
 #include "controller/core/core.h"
 #include "controller/reconcilers/report.h"
 #include "controller/service/config/config.h"
@@ -56,8 +57,8 @@ struct reconciler_host {
                                     uint64_t *ret_asked_ms);
     /* The same for the member "backup" (cluster/repository.h). */
     const json_t *(*agent_backup)(void *data, const struct core *core, uint32_t node);
-    /* The bytes that are free on the disk of the node's WAL, as its agent last told. 0: it has not. */
-    uint64_t (*agent_wal_space)(void *data, const struct core *core, uint32_t node);
+    /* The whole of that status. All zeroes: the agent has not answered this leader. */
+    const struct agent_status *(*agent_status)(void *data, const struct core *core, uint32_t node);
     /* Does this controller know a leader, which then answers `status` for it? */
     bool (*has_leader)(void *data);
     /* Has the failover or switchover of another cluster than @core's just begun? Periodic work then waits. */

@@ -9,6 +9,7 @@ from lab.installation import Installation, ask, with_hosts
 from lab.waits import wait_for
 
 LEASE_S = 5
+SAVE_AND_RELOAD = "(echo flush ruleset; nft list ruleset) >/tmp/saved; nft -f /tmp/saved"
 
 
 def connect(site, machine):
@@ -39,6 +40,11 @@ def fill(site, machine):
     return sessions
 
 
+def wait_named_full(asked, machine):
+    wait_for(lambda: any((each["reason_code"], each["subject"]) == ("standby_full", machine.name)
+                         for each in asked.status()["problems"]), f"status names {machine.name}")
+
+
 def signal(machine, name, *units):
     for unit in units:
         machine.run(f"systemctl kill --kill-whom=main --signal={name} {unit}")
@@ -58,15 +64,15 @@ def wedged(machine):
 def test_clients_pass_a_full_standby_and_leave_a_wedged_primary(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
-    db1.run("nft list ruleset | sed s/pgregent_barrier/saved/ | nft --check -f -")  # As operators save it.
+    db1.run(SAVE_AND_RELOAD)
 
     reader, leaked = connect(site, db2), fill(site, db2)
     wait_error(site, db2, "Connection refused")
     assert ask(site.application, with_hosts(site.dsn, [db2, db1]), "SELECT NOT pg_is_in_recovery()")
     reader.cursor().execute("SELECT 1")
-    wait_for(lambda: ("standby_full", "db2") in {(each["reason_code"], each["subject"])
-                                                 for each in db1.status()["problems"]}, "status names db2")
-    db2.run("nft list ruleset | sed s/pgregent_barrier/saved/ | nft --check -f -")
+    wait_named_full(db1, db2)
+    db2.run(SAVE_AND_RELOAD)
+    assert "Connection refused" in find_error(site, db2)
     leaked.clear()
     wait_for(lambda: not find_error(site, db2), "db2 admits clients again")
 
@@ -77,6 +83,7 @@ def test_clients_pass_a_full_standby_and_leave_a_wedged_primary(lab):
             client.wait_write(other_than=db1.address, timeout=3 * LEASE_S)
     site.wait_healthy()
     assert not find_error(site, db1)
+    assert "barrier.stalled" in db1.run("journalctl -u pgregent-barrier")
     verdict = site.verdict()
     assert verdict.sound, verdict
 
@@ -154,3 +161,17 @@ def test_a_fault_of_two_seconds_on_the_clients_side_ends_no_session(lab):
         time.sleep(pause_s)
     idle.cursor().execute("SELECT 1")
     assert [client.failures() for client in clients] == [[], []]
+
+
+@pytest.mark.on_request
+@pytest.mark.parametrize("event", ["switchover", "power"])
+def test_a_standby_with_free_connections_is_preferred(lab, event):
+    site = Installation(lab)
+    db1, db2, db3 = site.machines
+    leaked = fill(site, db2)
+    wait_named_full(db1, db2)
+    with site.without_power(db1) if event == "power" else contextlib.nullcontext():
+        if event == "switchover":
+            db1.run("pgregent switchover --yes")
+        site.client(direct=True).wait_write(db3.address)
+    assert leaked

@@ -29,7 +29,7 @@ static void hang_up(struct contact *contact)
     }
     fields_release(&agent_status_schema, &contact->status);
     contact->link = NULL;
-    contact->is_asking = contact->has_answered = false;
+    contact->is_asking = contact->has_answered = contact->status.is_full = false;
 }
 
 /* --- Asking */
@@ -298,9 +298,9 @@ const json_t *agents_find_backup(const void *self, uint32_t node)
                                             : contact->status.backup;
 }
 
-uint64_t agents_find_wal_space(const void *self, uint32_t node)
+const struct agent_status *agents_find_status(const void *self, uint32_t node)
 {
-    return ((const struct watch *)self)->contacts[node].status.disk.wal_free_bytes;
+    return &((const struct watch *)self)->contacts[node].status;
 }
 
 const struct reconciler agents_reconciler = {.name = "agent",

@@ -10,6 +10,6 @@ extern const struct reconciler agents_reconciler;
 /* For reconciler_host.agent_settings(). @self is that reconciler's state. */
 const json_t *agents_find_settings(const void *self, uint32_t node, uint64_t *ret_asked_ms);
 const json_t *agents_find_backup(const void *self, uint32_t node);
-uint64_t agents_find_wal_space(const void *self, uint32_t node);
+const struct agent_status *agents_find_status(const void *self, uint32_t node);
 
 #endif

@@ -152,15 +152,15 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
 static void report_barrier(const struct contact *contact, struct reconciler_report *report)
 {
     const struct agent_status *status = &contact->status;
-    if (status->barrier.refuses_for_full_server) {
+    if (status->is_full) {
         const struct problem full = PROBLEM(
                 .code = "standby_full", .subject = contact->name,
-                .message =
-                    PHRASE("the standby %s has no free connections, and sends new clients to their next host",
-                           contact->name),
-                .detail = "Open sessions go on. Connections from the cluster's hosts are not refused.",
+                .message = PHRASE("the standby %s has no free connections", contact->name),
+                .detail = status->barrier.is_closed
+                              ? "Its host refuses new clients, so that they try their next host."
+                              : "New clients get an error there, and try no other host.",
                 .hint =
-                    "On its host, find the sessions in pg_stat_activity and end some, or raise max_connections.");
+                    "On its host, end some of the sessions in pg_stat_activity. Or raise max_connections.");
         problem_list_add(report->problems, REPORT_WARNING, contact->name, full);
         report_finding(report, REPORT_WARNING, full);
     }

@@ -108,7 +108,8 @@ static void judge_node(const struct reconciler_host *host, const struct core *co
     const struct evidence evidence = {
         .replay = standby->replay,
         .failure = find_failure(host, core, node, &status->latest->observation, text),
-        .cannot_lead = host->find_problem(host->data, core, node, EFFECT_NO_FAILOVER_TO) != NULL,
+        .cannot_lead = host->find_problem(host->data, core, node, EFFECT_NO_FAILOVER_TO) != NULL ||
+                       host->agent_status(host->data, core, node)->is_full,
         .is_synchronous = status->synchronous,
         .is_local = is_local(&core->record, node)};
     judge_standby(&standby->judge, &evidence, core->now_ms, ret_fitness);

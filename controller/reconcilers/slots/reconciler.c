@@ -373,7 +373,8 @@ static nodeset note_nodes(struct cluster *cluster, const struct core *core)
         bool is_sound = !node->fenced && node->duty == DUTY_NONE;
         note_return(&cluster->seen, core, i, &status);
         /* A new leader releases no slot for want of a report that is about to come. */
-        const uint64_t free_bytes = cluster->host->agent_wal_space(cluster->host->data, core, i);
+        const uint64_t free_bytes =
+            cluster->host->agent_status(cluster->host->data, core, i)->disk.wal_free_bytes;
         cluster->seen.free_bytes[i] = free_bytes == 0 && core->now_ms - core->role_since_ms < VIEW_LIFE_MS
                                           ? UINT64_MAX / 8
                                           : free_bytes;

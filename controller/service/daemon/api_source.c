@@ -415,10 +415,10 @@ static const json_t *get_agent_backup(void *data, const struct core *core, uint3
     return reconcilers_agent_backup(parts->reconcilers, core, node);
 }
 
-static uint64_t get_agent_wal_space(void *data, const struct core *core, uint32_t node)
+static const struct agent_status *get_agent_status(void *data, const struct core *core, uint32_t node)
 {
     const struct api_parts *parts = data;
-    return reconcilers_agent_wal_space(parts->reconcilers, core, node);
+    return reconcilers_agent_status(parts->reconcilers, core, node);
 }
 
 static bool is_other_recovering(void *data, const struct core *core)
@@ -489,7 +489,7 @@ struct reconciler_host reconciler_host_of(struct api_parts *parts, uv_loop_t *lo
                                     .find_problem = find_problem,
                                     .agent_settings = get_agent_settings,
                                     .agent_backup = get_agent_backup,
-                                    .agent_wal_space = get_agent_wal_space,
+                                    .agent_status = get_agent_status,
                                     .list_controllers = list_members,
                                     .placement = get_placement,
                                     .tell_controllers = tell_controllers,

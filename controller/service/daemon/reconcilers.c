@@ -241,9 +241,10 @@ const json_t *reconcilers_agent_backup(struct reconcilers *reconcilers, const st
     return agents_find_backup(find_self(reconcilers, core, &agents_reconciler), node);
 }
 
-uint64_t reconcilers_agent_wal_space(struct reconcilers *reconcilers, const struct core *core, uint32_t node)
+const struct agent_status *reconcilers_agent_status(struct reconcilers *reconcilers, const struct core *core,
+                                                    uint32_t node)
 {
-    return agents_find_wal_space(find_self(reconcilers, core, &agents_reconciler), node);
+    return agents_find_status(find_self(reconcilers, core, &agents_reconciler), node);
 }
 
 void reconcilers_order_backups(struct reconcilers *reconcilers, const struct core *core, json_t *order,

@@ -33,7 +33,8 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
 /* As reconciler_host.agent_settings(). */
 const json_t *reconcilers_agent_settings(struct reconcilers *reconcilers, const struct core *core,
                                          uint32_t node, uint64_t *ret_asked_ms);
-uint64_t reconcilers_agent_wal_space(struct reconcilers *reconcilers, const struct core *core, uint32_t node);
+const struct agent_status *reconcilers_agent_status(struct reconcilers *reconcilers, const struct core *core,
+                                                    uint32_t node);
 const json_t *reconcilers_agent_backup(struct reconcilers *reconcilers, const struct core *core,
                                        uint32_t node);
 
