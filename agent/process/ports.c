@@ -13,6 +13,7 @@ static struct {
     uv_timer_t timer;
     struct host_facts facts;
     struct decision decision;
+    bool is_delaying; /* By the last order. */
 } ports;
 
 const struct decision *ports_decide(void)
@@ -31,11 +32,19 @@ const struct decision *ports_decide(void)
 static void on_tick(uv_timer_t *timer)
 {
     const struct decision *decision = ports_decide();
-    (void)uv_timer_start(timer, on_tick, ports.facts.vip.is_configured ? DECIDE_FOR_VIP_MS : DECIDE_EVERY_MS,
+    /* PgBouncer's clients connect again as soon as it closes, and would lose a second to a delay that is still in force. */
+    const bool ends_delay = ports.is_delaying && decision->barrier.action != BARRIER_DELAY;
+    ports.is_delaying = decision->barrier.action == BARRIER_DELAY;
+    (void)uv_timer_start(timer, on_tick,
+                         ends_delay                      ? CARRY_OUT_MS
+                         : ports.facts.vip.is_configured ? DECIDE_FOR_VIP_MS
+                                                         : DECIDE_EVERY_MS,
                          0);
-    vip_obey(decision);
-    pooler_obey(decision, &ports.facts.pooler);
     direct_obey(&ports.agent->config, decision);
+    vip_obey(decision);
+    if (!ends_delay) {
+        pooler_obey(decision, &ports.facts.pooler);
+    }
     /* Only a barrier can act on these two. */
     health_test_logins(decision->wants_login && direct_is_guarded());
     const bool reports = decision->wants_report && direct_is_guarded();

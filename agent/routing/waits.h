@@ -30,6 +30,7 @@ enum {
     DELAY_MS = 7000,         /* New connections wait for the verdict at most this long. */
 
     /* The barrier */
+    CARRY_OUT_MS = 60, /* It has carried out an order. */
     RENEW_EVERY_MS = 1000,
     LEASE_MS = 5000, /* The kernel acts by itself when the host, or the agent, has been silent for so long. */
 
