@@ -1,4 +1,4 @@
-/* pgregent-vip: holds the virtual address while the agent asks for that (agent/process/vip_policy.h). It is a process
+/* pgregent-vip: holds the virtual address while the agent asks for that (agent/routing/decision.h). It is a process
  * of its own so that the agent, and the servers that it starts, need no capabilities. */
 #include <errno.h>
 #include <getopt.h>

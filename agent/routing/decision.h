@@ -113,7 +113,7 @@ void decide(struct decision *decision, const struct routing *routing, const stru
 bool decision_needs_probe(const struct routing *routing, const char *route);
 
 /* virtual_address.c: the last step of decide(). */
-void decide_vip(struct decision *decision, const struct routing *routing, const struct host_facts *facts,
+void decide_vip(struct decision *decision, const struct routing *routing, const struct host_facts *host,
                 uint64_t now_ms);
 
 #endif

@@ -34,14 +34,14 @@ static struct peer *find_peer(struct routing *routing, const char *name)
 
 void routing_set_nodes(struct routing *routing, const struct node_address *nodes, unsigned n_nodes)
 {
-    struct peer peers[NODES_MAX];
+    struct peer peers[NODES_MAX] = {0};
     unsigned n = 0;
     for (const struct node_address *node = nodes; node < nodes + n_nodes; node++) {
         const struct peer *known = find_peer(routing, node->name);
         if (strcmp(node->name, routing->config->node) == 0) {
             (void)memcpy(routing->server, node->server, sizeof routing->server);
         } else if (*node->name != '\0' && *node->address != '\0') {
-            peers[n] = known != NULL ? *known : (struct peer){0};
+            peers[n] = known != NULL ? *known : peers[n];
             (void)memcpy(peers[n].name, node->name, sizeof node->name);
             (void)memcpy(peers[n].address, node->address, sizeof node->address);
             (void)memcpy(peers[n].server, node->server, sizeof node->server);

@@ -14,7 +14,8 @@
     "'peers': [{'name': 'pg1', 'address': 'a:1', 'server': 'a 5432'}, {'name': 'pg2', 'address': 'b:1', 'server': 'b 5432'}, {'name': 'pg3', 'address': 'c:1', 'server': 'c 5432'}]"
 #define LEADER(primary, epoch)                                                                               \
     "{'settled': true, 'primary_up': true, 'primary': '" primary "', 'epoch': " #epoch "}"
-#define PRIMARY(epoch) "{'writable': true, 'primary': true, 'standbys': {'pg1': 'quorum'}, 'epoch': " #epoch "}"
+#define PRIMARY(epoch)                                                                                       \
+    "{'writable': true, 'primary': true, 'standbys': {'pg1': 'quorum'}, 'epoch': " #epoch "}"
 #define STANDBY(epoch) "{'epoch': " #epoch "}"
 
 static struct agent_config config = {.cluster = "main", .node = "pg1"};
