@@ -128,8 +128,9 @@ static bool is_admitted(const struct world *world, unsigned at)
 void site_check_commit(struct world *world, unsigned at, unsigned end)
 {
     const nodeset local = site_shunned(world, at);
+    /* A standby's reply may still be under way when a restore replaces the files that had the commit (R17). */
     if (local == 0 || !world->truth.adopted || at != record_acting_primary(&world->truth) ||
-        world->options.hands != 0) {
+        world->options.hands != 0 || world->lacks_copy) {
         return;
     }
     const struct files *written = &world->servers[at].disk;
