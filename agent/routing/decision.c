@@ -74,8 +74,9 @@ static bool works_for_others(const struct routing *routing, struct target target
 bool decision_needs_probe(const struct routing *routing, const char *route)
 {
     const struct peer *peer = routing_find_target(routing, route).peer;
-    return peer != NULL &&
-           (!routing->local.is_streaming || !routing->is_direct || strcmp(peer->name, routing->primary) != 0);
+    const bool is_connected =
+        routing->local.is_streaming && routing->is_direct && routing->local.epoch <= routing->primary_epoch;
+    return peer != NULL && !(is_connected && strcmp(peer->name, routing->primary) == 0);
 }
 
 static bool is_confirmed(const struct routing *routing, struct target target, uint64_t now_ms)
