@@ -131,6 +131,7 @@ def test_an_asynchronous_switchover_keeps_its_deadline_with_a_slow_shutdown(make
     cluster = make(durability={"acks": 0})
     for server in cluster.servers:
         server.configure(max_prepared_transactions=0)  # From 17 on, the agent would spare them a crash recovery.
+    cluster.wait_whole()  # Without acknowledgements, nothing has waited for the standbys yet.
     cluster.group.cli("restart", CLUSTER, "--yes")
     old = cluster.primary
     make_dirty(old, "UNLOGGED")
