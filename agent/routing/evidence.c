@@ -291,9 +291,14 @@ bool routing_may_be_successor(const struct routing *routing, struct target targe
     if (routing_is_primary(routing, now_ms) && routing->local.epoch > epoch) {
         epoch = routing->local.epoch;
     }
-    return peer == NULL
-               ? sample_is_promoted(&routing->local) && routing->local.epoch >= epoch
-               : routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted && peer->epoch >= epoch;
+    if (peer != NULL) {
+        return routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted && peer->epoch >= epoch;
+    }
+    /* A switchover stamps the old primary too. Unlike a standby that an operator has promoted, it waits for its standbys. */
+    const struct sample *local = &routing->local;
+    const bool is_predecessor = routing->is_settled && local->epoch == routing->primary_epoch &&
+                                !local->is_unlisted && local->n_heard_sync < local->acks;
+    return sample_is_promoted(local) && local->epoch >= epoch && !is_predecessor;
 }
 
 bool routing_is_misrouted(const struct routing *routing, const char *route, uint64_t now_ms)
