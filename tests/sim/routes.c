@@ -122,7 +122,8 @@ static bool is_replaced(const struct world *world, unsigned at)
 static bool may_not_know(const struct world *world, unsigned at)
 {
     return is_replaced(world, at) && !world->servers[at].paused &&
-           (world->servers[at].given_up || world->lists[world->servers[at].loaded.list].acks == 0);
+           (world->servers[at].given_up || host_can_commit(world, at) ||
+            world->lists[world->servers[at].loaded.list].acks == 0);
 }
 
 /* Its ports stay open for readers while the leader, or else a majority, seems to have lost the primary too. */
