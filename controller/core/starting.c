@@ -48,7 +48,10 @@ static bool is_to_be_started(const struct core *core, uint32_t node)
     if (node == record->primary) {
         return is_blocked_recovery(core) && may_old_primary_return(core);
     }
-    return node != record_acting_primary(record) && it->duty == DUTY_NONE;
+    /* Its rewind cannot begin before the recovery ends, and the recovery may need its freeze. */
+    const bool is_awaited =
+        it->duty == DUTY_REJOIN && (record_listed(record) & NODE_BIT(node)) != 0 && is_blocked_recovery(core);
+    return node != record_acting_primary(record) && (it->duty == DUTY_NONE || is_awaited);
 }
 
 nodeset core_nodes_to_start(const struct core *core)
