@@ -322,6 +322,7 @@ struct commit_outcome {
     nodeset doubted;        /* A controller reports an obstacle there, */
     nodeset obstructed;     /* a majority does, */
     nodeset failing;        /* and a majority reports a lasting failure. */
+    uint64_t failed_ms[NODES_MAX]; /* When each was last in @failing; 0: never. */
 };
 
 struct core {

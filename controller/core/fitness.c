@@ -74,7 +74,14 @@ static bool are_enough(const struct core *core, nodeset standbys)
 
 nodeset fitness_drop_impaired(const struct core *core, nodeset eligible)
 {
-    const nodeset impaired = eligible & fitness_impaired(core);
+    /* On a network that loses packets, a standby looks sound for moments. The list must not follow each of them. */
+    nodeset impaired = eligible & fitness_impaired(core);
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        const uint64_t failed_ms = core->outcome.failed_ms[i];
+        if (failed_ms != 0 && core->now_ms - failed_ms < wait_network_ms(&core->record.settings)) {
+            impaired |= eligible & NODE_BIT(i);
+        }
+    }
     if (impaired == 0 || are_enough(core, eligible & ~impaired)) {
         return eligible & ~impaired;
     }

@@ -22,6 +22,9 @@ void outcome_note_opinions(struct core *core, uint32_t node)
     set_member(&core->outcome.doubted, node, n_obstructed > 0);
     set_member(&core->outcome.obstructed, node, n_obstructed > core->n_controllers / 2);
     set_member(&core->outcome.failing, node, n_failing > core->n_controllers / 2);
+    if ((core->outcome.failing & NODE_BIT(node)) != 0) {
+        core->outcome.failed_ms[node] = core->now_ms;
+    }
 }
 
 const struct opinion *core_node_obstacle(const struct core *core, uint32_t node)
