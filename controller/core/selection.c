@@ -38,8 +38,11 @@ static bool await_replay(struct core *core, struct commands *out, nodeset nodes,
 {
     struct command *command;
     for (nodeset left = nodes; left != 0; left &= left - 1) {
-        (void)task_run(core, out, COMMAND_FREEZE, (uint32_t)__builtin_ctz(left),
-                       1ULL << 32 | core->record.recovery.epoch, &command);
+        const uint32_t node = (uint32_t)__builtin_ctz(left);
+        if (!record_is_bystander(&core->record, node)) { /* It keeps its delay, and is no candidate. */
+            (void)task_run(core, out, COMMAND_FREEZE, node, 1ULL << 32 | core->record.recovery.epoch,
+                           &command);
+        }
     }
     const struct task *task = &core->tasks[COMMAND_FREEZE][named];
     const char *obstacle =
