@@ -309,6 +309,8 @@ static bool is_changed_by_hand(const struct world *world)
         const struct node *node = &world->truth.nodes[i];
         bool is_unknown = (node->frozen.timeline == 0 && node->duty == DUTY_RECLONE) ||
                           record_timeline(&world->truth, postgres_timeline(&world->servers[i])) == NULL;
+        /* The repair that refused foreign data is not repeated by itself when a restore has replaced them. */
+        is_changed |= world->servers[i].was_foreign && node->duty == DUTY_RECLONE;
         bool is_disowned = world->servers[i].was_demoted && node->promoted_epoch != 0 && is_unknown;
         is_changed |= !world_is_gone(world, i) &&
                       (is_disowned || disk->identifier != SYSTEM_IDENTIFIER || disk->unchecked ||
@@ -390,7 +392,7 @@ static void help(struct world *world, unsigned *tries)
         primary++;
     }
     primary = record->adopted ? record_acting_primary(record) : primary;
-    bool serves = is_serving(&world->servers[primary]);
+    bool serves = is_serving(&world->servers[primary]) && !world_is_gone(world, primary);
     for (unsigned i = 0; i < world->options.servers && serves; i++) {
         if (i != primary && !world_is_gone(world, i) &&
             (!postgres_receives(&world->servers[i], primary) || record->nodes[i].duty != DUTY_NONE ||
@@ -454,12 +456,16 @@ static const char *unrest_of_standby(const struct world *world, unsigned at)
 }
 
 /* Lost logins are forgotten gradually, so a fault can cause a failover shortly after its end. */
-static bool is_primary_doubted(const struct world *world)
+static bool is_primary_doubted(const struct world *world, const struct core *leader)
 {
     unsigned doubters = 0;
-    for (const struct controller *it = world->controllers; it < world->controllers + CONTROLLERS; it++) {
-        doubters += controller_is_alive(it) && detector_has_doubts(&it->probes[world->truth.primary].detector,
-                                                                   &it->core.record.settings, world->now_ms);
+    for (unsigned c = 0; c < CONTROLLERS; c++) {
+        const struct controller *it = &world->controllers[c];
+        /* The last report of a controller that has ended counts until it is stale. */
+        const struct opinion *last = view_opinion(leader, c, world->truth.primary);
+        doubters += controller_is_alive(it) ? detector_has_doubts(&it->probes[world->truth.primary].detector,
+                                                                  &it->core.record.settings, world->now_ms)
+                                            : last != NULL && last->obstacle != OBSTACLE_NONE;
     }
     return doubters > CONTROLLERS / 2;
 }
@@ -478,7 +484,7 @@ static const char *unrest(const struct world *world)
     if (!record->adopted || record_is_recovering(record)) {
         return "a recovery is open";
     }
-    if (view_is_dead(leader, record->primary) || is_primary_doubted(world)) {
+    if (view_is_dead(leader, record->primary) || is_primary_doubted(world, leader)) {
         return "the controllers have not seen the primary recover";
     }
     if (world->restore.phase != RESTORE_NONE) {

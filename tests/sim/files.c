@@ -244,6 +244,7 @@ void files_init(struct server *server, unsigned at, uint64_t identifier, piece f
 {
     struct files *disk = &server->disk;
     disk->identifier = identifier;
+    server->was_foreign |= identifier != SYSTEM_IDENTIFIER;
     disk->wal[0] = (piece)(RECORD_END | first);
     disk->len = disk->flushed = server->replayed = 1;
     disk->history = (struct timeline_history){.n = 1, .parts = {{1, 0}}};

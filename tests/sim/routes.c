@@ -171,7 +171,10 @@ static void check_clients(struct world *world, unsigned primary)
             /* The old primary's agent may be the only one that this host hears of it from. */
             const bool is_misled = (may_not_know(world, host->route) || !is_guarded(world, host->route)) &&
                                    strcmp(host->routing.primary, sim_hosts[primary].config.node) != 0;
-            pooled |= is_misled ? 0 : NODE_BIT(at);
+            /* Or it hears no claim to be the primary, and an operator may have promoted the server of its route. */
+            const bool is_unadvised = host->route != primary && !is_guarded(world, host->route) &&
+                                      routing_find_primary(&host->routing, world->now_ms) == NULL;
+            pooled |= is_misled || is_unadvised ? 0 : NODE_BIT(at);
         }
         has_pooler |= at == primary && is_guarded(world, at) && host->route == primary;
     }

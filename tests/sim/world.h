@@ -235,6 +235,7 @@ struct server {
     uint32_t fenced;  /* When a controller shut its clients out, as pids are counted; 0: they may come in. */
     bool given_up;    /* What it acknowledges may be lost: by an operator (R14), an impostor or a backup. */
     bool was_demoted; /* By hand, at some time. */
+    bool was_foreign; /* It had the data of another cluster. */
     bool was_left_free;  /* It was replaced under acks: 0, which stops nobody from acknowledging. */
     uint32_t host_epoch; /* The last one that a hook on its host has served. */
     uint32_t demoted_epoch, demoted_life; /* The agent's receipt for a `demote` that delivered the WAL. */
