@@ -96,6 +96,7 @@ void asker_ask_local(struct asker *asker, const struct agent_config *config, con
     char host[PATH_MAX];
     struct pg_target target = {.dbname = database != NULL ? database : "postgres",
                                .application_name = ASKER_SESSION_NAME,
+                               .loads_no_library = asker->loads_no_library,
                                .dsn = database == NULL && *config->health_dsn != '\0' ? config->health_dsn
                                                                                       : NULL};
     if (asker->session == NULL) {

@@ -14,7 +14,8 @@ typedef void (*asker_cb)(const PGresult *result, const struct error *err);
 struct asker {
     uv_loop_t *loop;
     uint64_t timeout_ms;
-    const char *greeting; /* Runs first in each session; may be NULL. */
+    const char *greeting;  /* Runs first in each session; may be NULL. */
+    bool loads_no_library; /* Optional, for asker_ask_local(): see struct pg_target. */
 
     struct pg_session *session;
     struct pg_query query;

@@ -35,15 +35,6 @@ char *path_beside(const char *path, const char *name, char ret_path[PATH_MAX])
 
 /* --- Texts */
 
-static FILE *open_text(char **ret_text, size_t *ret_length)
-{
-    FILE *out = open_memstream(ret_text, ret_length);
-    if (out == NULL) {
-        abort();
-    }
-    return out;
-}
-
 static char *copy_part(const char *text, size_t length)
 {
     return memcpy(allocate(length + 1), text, length);
@@ -67,7 +58,7 @@ char *declared_block_put(const char *text, const char *content, bool is_last)
     }
     const char *own = block_skip(rest, "roles");
     const char *place = is_last ? rest + strlen(rest) : own != NULL ? own : rest;
-    FILE *out = open_text(&result, &length);
+    FILE *out = string_open(&result, &length);
     (void)fprintf(out, "%.*s%s" BLOCK_FORMAT "%s", (int)(place - rest), rest,
                   place == rest || place[-1] == '\n' ? "" : "\n", DECLARED_BLOCK, content, DECLARED_BLOCK,
                   place);
@@ -87,7 +78,7 @@ char *declared_format(const json_t *settings, enum declared_file file)
     struct names names = {0};
     char *text;
     size_t length;
-    FILE *out = open_text(&text, &length);
+    FILE *out = string_open(&text, &length);
     for (void *at = json_object_iter(section); at != NULL; at = json_object_iter_next(section, at)) {
         names_add(&names, json_object_iter_key(at));
     }

@@ -57,7 +57,9 @@ int pg_target_parse(const struct pg_target *target, PQconninfoOption **ret_optio
         {"channel_binding", target->requires_binding ? "require" : NULL},
         {"application_name", target->application_name},
         {"replication", target->replication ? "database" : NULL},
-        {"options", target->dsn == NULL ? SERVER_OPTIONS : NULL}, /* Poolers do not take them. */
+        {"options", target->dsn != NULL        ? NULL /* Poolers do not take them. */
+                    : target->loads_no_library ? SERVER_OPTIONS " -c session_preload_libraries="
+                                               : SERVER_OPTIONS},
     };
     for (size_t i = 0; i < sizeof defaults / sizeof defaults[0]; i++) {
         if (!set_default(options, defaults[i].keyword, defaults[i].value)) {

@@ -22,6 +22,7 @@ struct pg_target {
     bool requires_binding;
     bool allows_for_distance; /* At a distant server, the login's round trips are added to its time limit. */
     bool replication; /* A walsender that also takes SQL: of max_wal_senders, not max_connections. */
+    bool loads_no_library; /* For a superuser: neither a fence nor a missing library keeps it out. */
     const char *dsn;  /* For front doors; what it says precedes the rest. */
 };
 

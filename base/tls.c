@@ -327,13 +327,6 @@ uint32_t tls_stream_retransmissions(const struct tls_stream *stream)
     return read_tcp_info(stream).tcpi_total_retrans;
 }
 
-/* A segment that this host's own firewall drops counts as a probe. */
-uint32_t tls_stream_unacknowledged_ms(const struct tls_stream *stream)
-{
-    const struct tcp_info info = read_tcp_info(stream);
-    return info.tcpi_retrans + info.tcpi_retransmits + info.tcpi_probes > 0 ? info.tcpi_last_ack_recv : 0;
-}
-
 /* Reading */
 
 static void drive(struct tls_stream *stream)

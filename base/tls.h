@@ -104,8 +104,6 @@ int tls_stream_connect(struct tls_stream *stream, uv_loop_t *loop, struct tls_co
 
 /* How many TCP segments it has sent again, because they or their acknowledgements were lost. */
 uint32_t tls_stream_retransmissions(const struct tls_stream *stream);
-/* While it is sending a segment again: the time since the peer's kernel last answered. Otherwise 0. */
-uint32_t tls_stream_unacknowledged_ms(const struct tls_stream *stream);
 
 /* Take the next connection of @listener. */
 void tls_stream_accept(struct tls_stream *stream, struct tls_context *context, uv_stream_t *listener,

@@ -43,5 +43,5 @@ foreach name, program : programs
     endforeach
   endif
 endforeach
-alias_target('programs', executables, rewind_filter)
-alias_target('installable', executables, rewind_filter, generated)
+alias_target('programs', executables, rewind_filter, nocancel)
+alias_target('installable', executables, rewind_filter, nocancel, generated)

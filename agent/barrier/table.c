@@ -281,7 +281,7 @@ static void add_rules(const struct barrier_rules *rules, const struct listener *
         match_lease(LEASE_OF_HOST, false);
         reject();
     }
-    if (rules->action == BARRIER_ADMIT || (is_pooler && rules->action != BARRIER_DELAY)) {
+    if (rules->action == BARRIER_ADMIT || is_pooler) {
         return;
     }
     begin_rule_for(listener);
@@ -289,11 +289,7 @@ static void add_rules(const struct barrier_rules *rules, const struct listener *
     if (!rules->is_final) {
         match_lease(LEASE_OF_ORDER, true);
     }
-    if (rules->action == BARRIER_DELAY) {
-        give_verdict(NF_DROP);
-    } else {
-        reject();
-    }
+    reject();
 }
 
 static void compose(const struct barrier_order *order, const struct listeners *server,

@@ -12,8 +12,7 @@
  *             ip daddr ADDRESS tcp dport PORT tcp flags & (syn | ack) == syn  ORDER @leases  reject with tcp reset } }
  *
  * The host's lease is renewed by the barrier, and by any data that PostgreSQL or PgBouncer sends. So it runs out only when
- * none of them works, and the kernel then answers even a keepalive with a reset. An order that delays has `drop` in the last
- * rule, and a final one needs no lease.
+ * none of them works, and the kernel then answers even a keepalive with a reset. A final order needs no lease.
  *
  * The kernel removes the table with the socket that owns it, and the reload of a firewall leaves it alone. The program nft
  * could not keep that socket open, and might have to be read from a disk that hangs. */

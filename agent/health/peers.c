@@ -178,12 +178,3 @@ bool peers_lose_packets(void)
     }
     return least_loss >= limit;
 }
-
-bool peers_are_out_of_reach(unsigned n_peers)
-{
-    unsigned n_reached = 0;
-    for (const struct listener *listener = listeners; listener != NULL; listener = listener->next) {
-        n_reached += tls_stream_unacknowledged_ms(listener->stream) < UNACKNOWLEDGED_MS;
-    }
-    return 2 * (n_reached + 1) <= n_peers + 1;
-}

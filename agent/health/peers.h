@@ -28,8 +28,4 @@ void peers_tell(const struct peer_report *report);
 /* Do the reports to every other agent keep getting lost? Then the fault is on this host's side. Call it every second. */
 bool peers_lose_packets(void);
 
-/* Have the reports stopped reaching so many of @n_peers hosts that this one is in a minority? Their kernels tell, so a
- * busy or suspended agent still counts as reached. */
-bool peers_are_out_of_reach(unsigned n_peers);
-
 #endif

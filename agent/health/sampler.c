@@ -10,11 +10,9 @@
 #include "agent/settings.h"
 #include "base/clock.h"
 #include "base/position.h"
+#include "cluster/nocancel.h"
 
-enum {
-    FLUSH_MS = 150, /* Standbys get at least this long. */
-    FEW_CONNECTIONS = 5,
-};
+enum { FEW_CONNECTIONS = 5 };
 
 #define AS_UTC_TEXT " AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US+00:00'"
 
@@ -37,12 +35,15 @@ static const char question[] =
     " CASE WHEN standby THEN current_setting('max_connections')::int"
     "  - current_setting('superuser_reserved_connections')::int"
     "  - coalesce(current_setting('reserved_connections', true)::int, 0)"
-    "  - (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') END, sender.*"
+    "  - (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') END,"
+    " current_setting('" NOCANCEL_ENABLED
+    "', true) <> '', (SELECT sum(pid) FROM pg_stat_get_subscription(NULL)),"
+    " sender.*"
     " FROM (SELECT pg_is_in_recovery() AS standby,"
     "  (extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint AS reloaded) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
     " LEFT JOIN (SELECT walsender.pid, activity.application_name, host(activity.client_addr), sync_priority,"
-    "   sync_state, flush_lsn, reply_time,"
+    "   sync_state, reply_time,"
     "   abs(extract(epoch FROM clock_timestamp() - reply_time) * 1000)::bigint"
     "  FROM pg_stat_get_wal_senders() AS walsender, pg_stat_get_activity(walsender.pid) AS activity"
     "  WHERE walsender.state = 'streaming' AND activity.datid IS NULL ORDER BY sync_priority = 0 LIMIT 32)"
@@ -66,12 +67,13 @@ enum column {
     START_TIME,
     REPLAY_TIME,
     FREE_CONNECTIONS,
+    WANTS_NOCANCEL,
+    APPLY_WORKERS,
     SENDER_PID,
     SENDER_NAME,
     SENDER_ADDRESS,
     SENDER_PRIORITY,
     SENDER_SYNC,
-    SENDER_FLUSH_LSN,
     SENDER_REPLY_TIME,
     SENDER_REPLY_AGE_MS,
     COLUMN_NR
@@ -129,22 +131,6 @@ static void read_standbys(struct sampler *sampler, const PGresult *result)
     sampler->previous_ms = sampler->asked_ms;
 }
 
-static bool is_stalled(struct sampler *sampler, const PGresult *result)
-{
-    unsigned n_flushed = 0;
-    if (sampler->asked_ms - sampler->noted_ms >= FLUSH_MS) {
-        sampler->due_lsn = sampler->noted_lsn;
-        sampler->noted_lsn = sampler->sample->lsn;
-        sampler->noted_ms = sampler->asked_ms;
-    }
-    for (int row = 0; row < PQntuples(result); row++) {
-        uint64_t lsn;
-        n_flushed += strcmp(PQgetvalue(result, row, SENDER_SYNC), "async") != 0 &&
-                     lsn_parse(PQgetvalue(result, row, SENDER_FLUSH_LSN), &lsn) && lsn >= sampler->due_lsn;
-    }
-    return !sampler->sample->is_standby && n_flushed < sampler->sample->acks;
-}
-
 bool sampler_read(struct sampler *sampler, const PGresult *result)
 {
     struct stamp stamp;
@@ -178,12 +164,13 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
         .has_restore_command = *PQgetvalue(result, 0, RESTORES) == 't',
         .reloaded_us = strtoull(PQgetvalue(result, 0, RELOADED), NULL, 10),
         .has_pending_restart = has_pending_restart,
+        .wants_nocancel = *PQgetvalue(result, 0, WANTS_NOCANCEL) == 't',
+        .apply_workers = strtoull(PQgetvalue(result, 0, APPLY_WORKERS), NULL, 10),
     };
     sampler->sample->is_taken_over = group_succeeds(stamp.group, sampler->config->group);
     (void)text_format(sampler->sample->start_time, TIME_SIZE, "%s", PQgetvalue(result, 0, START_TIME));
     (void)text_format(sampler->sample->replay_time, TIME_SIZE, "%s", PQgetvalue(result, 0, REPLAY_TIME));
     read_standbys(sampler, result);
-    sampler->sample->is_stalled = is_stalled(sampler, result);
     return true;
 }
 

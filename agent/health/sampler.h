@@ -32,7 +32,6 @@ struct sampler {
     uint64_t asked_ms, previous_ms; /* When this sample and the one before were asked for. */
     uint64_t tested_ms;
     bool is_testing, has_failed_login;
-    uint64_t noted_lsn, noted_ms, due_lsn; /* A recent position, and the one before, for is_stalled. */
     unsigned n_replies;
     struct reply replies[STANDBYS_MAX];
 };

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/pg_blocking.h"
+#include "cluster/nocancel.h"
 #include "cluster/policy.h"
 
 enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_SIZE = 128 };
@@ -19,7 +20,8 @@ enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_
 
 #define SETTING(name) ", current_setting('" name "', true) AS \"" name "\""
 
-/* PgBouncer remembers the "reported" parameters from a pool's first login, and sets them for every client. */
+/* PgBouncer remembers the "reported" parameters from a pool's first login, and sets them for every client.
+ * Its server connections also lack a library that was preloaded since. */
 // clang-format off
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
@@ -31,7 +33,7 @@ static const char greeting[] =
     " to_char(pg_conf_load_time() AT TIME ZONE 'UTC', 'YYYYMMDDHH24MISSUS') AS loaded, pg_backend_pid() AS pid,"
     " extract(epoch FROM pg_postmaster_start_time()) AS started, host(inet_client_addr()) AS address, " ACTIVITY_SQL ","
     " md5(concat(current_setting('TimeZone'), current_setting('DateStyle'), current_setting('IntervalStyle'),"
-    "  current_setting('standard_conforming_strings'))) AS reported,"
+    "  current_setting('standard_conforming_strings'), current_setting('" NOCANCEL_SINCE "', true))) AS reported,"
     POOL_CONNECTIONS_SQL " AS connections, (SELECT count(*) FROM sessions) AS n_sessions,"
     " EXISTS (SELECT FROM sessions WHERE state = 'active' AND query ~* '(drop|create|alter)[[:space:]]+database')"
     "  AS needs_database, (SELECT min(most) FROM ("

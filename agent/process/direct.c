@@ -144,7 +144,7 @@ static void send_order(const struct agent_config *config, const struct port *por
         hang_up(port);
         return;
     }
-    if (direct.sent_ms - direct.looked_ms >= LOOK_EVERY_MS || direct.order.rules.action == BARRIER_DELAY) {
+    if (direct.sent_ms - direct.looked_ms >= LOOK_EVERY_MS) {
         direct.looked_ms = direct.sent_ms;
         direct.order.pooler = pooler_find_process(config);
     }
@@ -175,10 +175,6 @@ void direct_obey(const struct agent_config *config, const struct decision *decis
     }
     if (!health_is_watching()) {
         return;
-    }
-    if (rules->action == BARRIER_DELAY && last->action != BARRIER_DELAY && direct.fd >= 0) {
-        log_info("barrier.delaying",
-                 "msg=\"new connections have to wait, because this primary may be cut off\"");
     }
     if (rules->action != last->action || rules->is_final != last->is_final ||
         rules->has_lease != last->has_lease) {

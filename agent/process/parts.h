@@ -38,6 +38,9 @@ void own_database_tick(const struct agent *agent);
 /* That database is new, and lacks pgregent's privileges. @has_policy: they include POLICY_GRANTS_SQL. */
 void own_database_grant(const struct agent *agent, bool has_policy);
 
+/* Makes the commits of the primary's subscriptions synchronous. Every second. */
+void subscriptions_tick(const struct agent *agent);
+
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
 void old_lookup_tick(const struct agent *agent);
 void old_lookup_hear_peer(const char *name, const struct peer_report *report);

@@ -2,7 +2,6 @@
 
 #include "agent/files.h"
 #include "agent/health/health.h"
-#include "agent/health/peers.h"
 #include "agent/pooler/pooler.h"
 #include "agent/process/direct.h"
 #include "agent/process/parts.h"
@@ -13,7 +12,6 @@ static struct {
     uv_timer_t timer;
     struct host_facts facts;
     struct decision decision;
-    bool is_delaying; /* By the last order. */
 } ports;
 
 const struct decision *ports_decide(void)
@@ -22,7 +20,6 @@ const struct decision *ports_decide(void)
     ports.facts = (struct host_facts){
         .has_standby_signal = !routing->local.is_standby &&
                               path_exists(TEXT("%s/standby.signal", ports.agent->config.data_dir)),
-        .is_out_of_reach = peers_are_out_of_reach(routing->n_peers),
         .pooler = pooler_look(&ports.decision),
         .vip = vip_look(ports.agent)};
     decide(&ports.decision, routing, &ports.facts, clock_now_ms());
@@ -32,27 +29,14 @@ const struct decision *ports_decide(void)
 static void on_tick(uv_timer_t *timer)
 {
     const struct decision *decision = ports_decide();
-    /* PgBouncer's clients connect again as soon as it closes, and would lose a second to a delay that is still in force. */
-    const bool ends_delay = ports.is_delaying && decision->barrier.action != BARRIER_DELAY;
-    ports.is_delaying = decision->barrier.action == BARRIER_DELAY;
-    (void)uv_timer_start(timer, on_tick,
-                         ends_delay                      ? CARRY_OUT_MS
-                         : ports.facts.vip.is_configured ? DECIDE_FOR_VIP_MS
-                                                         : DECIDE_EVERY_MS,
+    (void)uv_timer_start(timer, on_tick, ports.facts.vip.is_configured ? DECIDE_FOR_VIP_MS : DECIDE_EVERY_MS,
                          0);
     direct_obey(&ports.agent->config, decision);
     vip_obey(decision);
-    if (!ends_delay) {
-        pooler_obey(decision, &ports.facts.pooler);
-    }
-    /* Only a barrier can act on these two. */
-    health_test_logins(decision->wants_login && direct_is_guarded());
-    const bool reports = decision->wants_report && direct_is_guarded();
-    if (health_is_watching() && (decision->wants_sample || reports)) {
+    pooler_obey(decision, &ports.facts.pooler);
+    health_test_logins(decision->wants_login && direct_is_guarded()); /* Only a barrier can act on them. */
+    if (health_is_watching() && decision->wants_sample) {
         health_take_sample();
-    }
-    if (reports) {
-        health_tell_peers();
     }
 }
 

@@ -1,6 +1,7 @@
 /* Gives each part of the agent its turn, once a second, and passes the other agents' reports around. */
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
+#include "agent/nocancel/installer.h"
 #include "agent/pooler/pool_sizer.h"
 #include "agent/pooler/pools.h"
 #include "agent/process/direct.h"
@@ -27,6 +28,8 @@ static void on_tick(uv_timer_t *timer)
     pools_tick(agent);
     own_database_tick(agent);
     own_roles_tick(agent);
+    nocancel_tick(agent, &health_routing()->local);
+    subscriptions_tick(agent);
     passwords_tick(agent);
     old_lookup_tick(agent);
 }

@@ -326,15 +326,6 @@ static bool has_lost_source(struct job *job, void *data)
            clock_now_ms() - ((const struct rejoin *)data)->heard_ms > SUPERSEDED_SILENCE_MS;
 }
 
-/* Beside the program, as in a build directory, or else where it is installed. */
-static char *find_filter(char ret_path[PATH_MAX])
-{
-    const char *programs = link_read("/proc/self", "exe", ret_path) ? dirname(TEXT("%s", ret_path)) : "";
-    return path_exists(text_format(ret_path, PATH_MAX, "%s/" FILTER_LIBRARY, programs))
-               ? ret_path
-               : text_format(ret_path, PATH_MAX, "%s/../lib/pgregent/" FILTER_LIBRARY, programs);
-}
-
 static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry, struct program *ret_program)
 {
     struct job *job = rejoin->job;
@@ -343,11 +334,12 @@ static int run_pg_rewind(struct rejoin *rejoin, const char *target, bool is_dry,
     rejoin->heard_ms = clock_now_ms();
     *ret_program = (struct program){
         .password = login_format(primary_database(job, &rejoin->primary), NULL, source),
-        .arguments = ARGUMENTS(
-            "env", TEXT("LD_PRELOAD=%s", find_filter(library)), TEXT(FILTER_COPIES "=%s", rejoin->copies),
-            TEXT(FILTER_KEEPS "=%s", supply_name(&rejoin->supply, rejoin->fork.lsn, name) + 8),
-            TEXT("%s/pg_rewind", job->bin), "--source-server", source, "--target-pgdata", target,
-            "--no-ensure-shutdown", "--no-sync", "--progress", is_dry ? "--dry-run" : NULL),
+        .arguments =
+            ARGUMENTS("env", TEXT("LD_PRELOAD=%s", path_of_private_file(FILTER_LIBRARY, library)),
+                      TEXT(FILTER_COPIES "=%s", rejoin->copies),
+                      TEXT(FILTER_KEEPS "=%s", supply_name(&rejoin->supply, rejoin->fork.lsn, name) + 8),
+                      TEXT("%s/pg_rewind", job->bin), "--source-server", source, "--target-pgdata", target,
+                      "--no-ensure-shutdown", "--no-sync", "--progress", is_dry ? "--dry-run" : NULL),
         .has_no_deadline = true,
         .data = rejoin,
         .on_line = on_progress,

@@ -215,31 +215,11 @@ static void judge_server(struct port *port, const struct routing *routing, const
     }
 }
 
-/* New connections wait for the verdict on a primary that may just have been cut off. A driver's query timeout cancels
- * through a new connection, and PostgreSQL would then report a commit as done that no standby has. */
-static bool must_delay(struct decision *decision, const struct routing *routing,
-                       const struct host_facts *facts, uint64_t now_ms)
+static void order_barrier(struct decision *decision, const struct routing *routing)
 {
-    /* That the network is back proves nothing: a failover may have begun meanwhile. */
-    if (!routing->local.is_stalled) {
-        decision->could_commit = !routing->local.is_standby && routing->local.is_running;
-        decision->delayed_ms = 0;
-    } else if (decision->could_commit && facts->is_out_of_reach && decision->delayed_ms == 0) {
-        decision->delayed_ms = now_ms;
-    }
-    const bool stays_primary =
-        routing->controller_ms > decision->delayed_ms + STEP_DOWN_MS && routing_is_primary(routing, now_ms);
-    return decision->delayed_ms != 0 && now_ms - decision->delayed_ms <= DELAY_MS && !stays_primary;
-}
-
-static void order_barrier(struct decision *decision, const struct routing *routing,
-                          const struct host_facts *facts, uint64_t now_ms)
-{
-    const bool delays = must_delay(decision, routing, facts, now_ms);
     decision->barrier = (struct barrier_rules){
         .action = decision->server.state == PORT_UNFIT ? BARRIER_REFUSE
                   : port_is_closed(&decision->server)  ? BARRIER_RESET
-                  : delays                             ? BARRIER_DELAY
                                                        : BARRIER_ADMIT,
         .is_final = decision->server.state == PORT_MISROUTED || MUTANT("a2-orders-never-lapse"),
         /* Only where another host can take the place of this one. */
@@ -288,7 +268,7 @@ static struct balancer_checks judge_checks(const struct routing *routing, uint64
         .is_ready_standby = local->is_streaming && !local->is_fenced};
 }
 
-/* One second is too long where a cut, a promotion or the last free connection may be next. */
+/* One second is too long where a promotion or the last free connection may be next. */
 static void choose_pace(struct decision *decision, const struct routing *routing,
                         const struct host_facts *facts, uint64_t now_ms)
 {
@@ -296,10 +276,6 @@ static void choose_pace(struct decision *decision, const struct routing *routing
     const bool is_named = strcmp(routing->primary, routing->config->node) == 0;
     const bool may_change_role = routing_is_fresh(routing->leader_ms, now_ms) &&
                                  (routing->controller_ms == 0 || is_named != decision->checks.is_primary);
-    decision->written_ms = local->lsn != decision->lsn ? now_ms : decision->written_ms;
-    decision->lsn = local->lsn;
-    decision->wants_report = sample_is_promoted(local) && local->acks > 0 &&
-                             (facts->is_out_of_reach || now_ms - decision->written_ms < WRITING_MS);
     /* An open session does not show whether the server admits new ones. The controllers' logins usually tell. */
     decision->wants_login =
         local->is_standby && (routing_is_fresh(routing->leader_ms, now_ms)
@@ -315,7 +291,7 @@ void decide(struct decision *decision, const struct routing *routing, const stru
 {
     decision->checks = judge_checks(routing, now_ms);
     judge_server(&decision->server, routing, facts, now_ms);
-    order_barrier(decision, routing, facts, now_ms);
+    order_barrier(decision, routing);
     decision->replaced = NULL;
     if (facts->pooler.is_guarded) {
         judge_route(&decision->pooler, routing, &facts->pooler, now_ms);

@@ -31,7 +31,6 @@ struct vip_facts {
 
 struct host_facts {
     bool has_standby_signal; /* The sample may be from before a restart, or have failed. */
-    bool is_out_of_reach;    /* The reports have stopped reaching a majority. */
     struct pooler_facts pooler;
     struct vip_facts vip;
 };
@@ -64,7 +63,6 @@ static inline bool port_is_closed(const struct port *port)
 /* What the kernel does with the clients of PostgreSQL. */
 enum barrier_action {
     BARRIER_ADMIT,
-    BARRIER_DELAY,  /* New connections get no answer, also at PgBouncer. Their kernels try again. */
     BARRIER_REFUSE, /* New connections are refused. */
     BARRIER_RESET,  /* That, and the open ones are reset. */
 };
@@ -90,17 +88,13 @@ struct decision {
     struct vip_standing vip_standing;
     const char *replaced; /* The node at @former_route, while PgBouncer's connections to it must be closed. */
     char former_route[PEER_ADDRESS_SIZE];
-    bool wants_sample; /* Sooner than REPORT_EVERY_MS, */
-    bool wants_report; /* and the other agents are to be told. */
+    bool wants_sample; /* Sooner than REPORT_EVERY_MS. */
     bool wants_login;  /* A new session is to be tried every LOGIN_EVERY_MS. */
 
     /* Private. */
     char route[PEER_ADDRESS_SIZE];
-    uint64_t replaced_ms;     /* Since when @former_route is known to have a successor. */
-    uint64_t lsn, written_ms; /* When the server was first seen at that position. */
-    bool could_commit;        /* A new primary that has yet to get a standby was not cut off. */
-    uint64_t delayed_ms;
-    struct vip_times { /* When each was last true. */
+    uint64_t replaced_ms; /* Since when @former_route is known to have a successor. */
+    struct vip_times {    /* When each was last true. */
         uint64_t served_ms, useful_ms, unclaimed_ms, unopposed_ms, occupied_ms;
     } vip_times;
 };

@@ -23,14 +23,15 @@ struct sample {
     bool has_pending_restart;
     uint64_t reloaded_us; /* When it last read its configuration. */
     char start_time[TIME_SIZE];
+    bool wants_nocancel; /* NOCANCEL_ENABLED has a value. */
     /* A standby: */
     bool is_streaming, is_paused, has_restore_command;
     bool is_full, is_nearly_full; /* For ordinary roles. */
     char replay_time[TIME_SIZE];
     uint64_t received_lsn, upstream_lsn;
     /* A primary: */
-    bool is_stalled; /* Too few standbys have flushed the WAL that it had at the sample before. */
-    unsigned acks;   /* That a commit waits for. */
+    uint64_t apply_workers; /* The sum of their process IDs. */
+    unsigned acks;          /* That a commit waits for. */
     unsigned n_heard,
         n_heard_sync; /* Streaming standbys that replied within EVIDENCE_MS; of these, the listed. */
     unsigned n_standbys;

@@ -23,14 +23,7 @@ enum {
     HOOK_MS = 10000,       /* The hook is correcting its route. */
     REOPEN_MS = 2000,      /* Before a standby that could not admit clients opens again. */
 
-    /* A primary that may just have been cut off */
-    WRITING_MS = 10000, /* After a write it reports at every decision, because only sending shows a cut. */
-    UNACKNOWLEDGED_MS = 400, /* Such a report has not arrived. */
-    STEP_DOWN_MS = 3000,     /* A leader on the same host has noticed the cut. */
-    DELAY_MS = 7000,         /* New connections wait for the verdict at most this long. */
-
     /* The barrier */
-    CARRY_OUT_MS = 60, /* It has carried out an order. */
     RENEW_EVERY_MS = 1000,
     LEASE_MS = 5000, /* The kernel acts by itself when the host, or the agent, has been silent for so long. */
 

@@ -6,6 +6,7 @@
 #include "cluster/admission.h"
 #include "cluster/declared_files.h"
 #include "cluster/pool_lists.h"
+#include "cluster/nocancel.h"
 #include "cluster/pool_settings.h"
 #include "setup/files/pooler_ini.h"
 #include "setup/setup.h"
@@ -79,7 +80,7 @@ static bool is_own_setting(const char *line, const void *data)
     /* A copy cannot tell the primary's own values from pgregent's, except for the timeout of release 0.2.0. */
     bool is_tuned = origin->is_copy ? strcmp(name, "wal_sender_timeout") == 0 && strcmp(value, "5s") == 0
                                     : text_lists(TUNED_SETTINGS, name);
-    return text_lists("pgregent.stamp," POOL_ACCESS, name) ||
+    return text_lists("pgregent.stamp," POOL_ACCESS "," NOCANCEL_ENABLED, name) ||
            (is_unchanged &&
             (is_tuned || (origin->uses_our_certificate && text_lists(CERTIFICATE_SETTINGS, name))));
 }
@@ -87,7 +88,8 @@ static bool is_own_setting(const char *line, const void *data)
 const char *undo_settings(const char *text, const json_t *written, bool is_copy)
 {
     bool uses_our_certificate = starts_with(setting_find(text, "ssl_cert_file"), TLS_DIR "/");
-    return unwrap(text, "settings", is_own_setting, &(struct origin){written, is_copy, uses_our_certificate});
+    return unwrap(block_remove(text, NOCANCEL_BLOCK), "settings", is_own_setting,
+                  &(struct origin){written, is_copy, uses_our_certificate});
 }
 
 static bool is_comment(const char *line, const void *data)

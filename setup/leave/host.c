@@ -7,6 +7,7 @@
 
 #include "base/certificates.h"
 #include "base/clock.h"
+#include "cluster/nocancel.h"
 #include "cluster/repository.h"
 #include "setup/leave/leave.h"
 #include "setup/pooler/pooler.h"
@@ -217,8 +218,8 @@ static bool plan_files(struct leave *leave)
     return true;
 }
 
-/* The directory itself stays: it may be a mount point. The agent's can hold the only copy of discarded commits, and
- * archive_command goes on using its pgBackRest configuration. */
+/* The directory itself stays: it may be a mount point. The agent's can hold the only copy of discarded commits.
+ * archive_command goes on using its pgBackRest configuration, and open sessions their library. */
 static int clear_home(const char *home, struct error *err)
 {
     struct account owner;
@@ -231,7 +232,7 @@ static int clear_home(const char *home, struct error *err)
     for (char **name = list_directory(home); rv == ERR_OK && name != NULL && *name != NULL; name++) {
         const char *path = text_printf("%s/%s", home, *name);
         if (!starts_with(*name, "left") && strcmp(*name, "lost+found") != 0 &&
-            strcmp(*name, PGBACKREST_CONFIG) != 0 &&
+            !text_lists(PGBACKREST_CONFIG "," NOCANCEL_LIBRARY, *name) &&
             ((mkdir(target, 0700) != 0 && errno != EEXIST) ||
              rename(path, text_printf("%s/%s", target, *name)) != 0)) {
             rv = path_error(err, "move", path);

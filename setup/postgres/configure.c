@@ -2,7 +2,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/json_stream.h"
 #include "cluster/declared_files.h"
+#include "cluster/nocancel.h"
 #include "setup/files/undo.h"
 #include "setup/postgres/client_access.h"
 #include "setup/postgres/exposure.h"
@@ -31,6 +33,11 @@ static bool plan_settings(struct setup *setup)
     plan_add(setup, "Add to %s%s:%s", setup->host.config_file,
              setup->host.fate == DATA_KEPT ? "" : " the cluster's settings and this host's own",
              list_settings(setup->host.settings, "\n", ""));
+    if (json_text_is(setup->host.settings, NOCANCEL_ENABLED, "on")) {
+        plan_add(setup,
+                 "Let the agent add the library " NOCANCEL_NAME " to session_preload_libraries. A commit "
+                 "that waits for a standby can then not be cancelled, which would report it as done.");
+    }
     if (json_object_size(setup->host.carried) > 0) {
         plan_add(setup, "Keep what only the server's command line has, by those lines: %s.",
                  text_list_keys(setup->host.carried));

@@ -4,7 +4,9 @@
 #include <string.h>
 #include <sys/utsname.h>
 
+#include "base/json_stream.h"
 #include "cluster/declared_files.h"
+#include "cluster/nocancel.h"
 #include "setup/host/network.h"
 #include "setup/postgres/retention.h"
 
@@ -18,7 +20,7 @@ enum {
 #define FILE_SETTINGS_SQL                                                                                    \
     "SELECT DISTINCT ON (lower(name)) lower(name) || '=' || setting FROM pg_file_settings"                   \
     " WHERE name IS NOT NULL AND sourcefile NOT LIKE '%%/postgresql.auto.conf' AND NOT " IS_DECLARED         \
-    " ORDER BY lower(name), seqno DESC"
+    " AND NOT " IS_NOCANCEL_FILE_SQL " ORDER BY lower(name), seqno DESC"
 #define IS_DECLARED "sourcefile LIKE '%%/" DECLARED_FILE "'"
 /* Of two values for a name, the second counts. */
 #define DECLARED_SETTINGS_SQL                                                                                \
@@ -255,6 +257,18 @@ static void tune_crash_sync(struct setup *setup, struct session *session)
     }
 }
 
+/* A host that joins does as the cluster does. */
+static void tune_nocancel(struct setup *setup, struct session *session)
+{
+    const char *wanted =
+        setup->host.is_founder ? "on" : json_text_at(setup->bundle.settings, NOCANCEL_ENABLED);
+    if (*wanted != '\0' &&
+        session_holds(session,
+                      "NOT EXISTS (SELECT FROM pg_file_settings WHERE name = '" NOCANCEL_ENABLED "')")) {
+        set(setup, NOCANCEL_ENABLED, wanted);
+    }
+}
+
 void tune_running_server(struct setup *setup, struct session *session)
 {
     set(setup, "pgregent.stamp", "none");
@@ -263,6 +277,7 @@ void tune_running_server(struct setup *setup, struct session *session)
     tune_keepalives(setup, session);
     tune_feedback(setup, session);
     tune_crash_sync(setup, session);
+    tune_nocancel(setup, session);
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
         tune_slot_sync(setup, session);

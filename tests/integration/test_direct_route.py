@@ -103,19 +103,6 @@ def test_a_query_timeout_reports_no_commit_of_a_cut_off_primary_as_done(lab, is_
     check_rejoined(site, db1)
 
 
-def test_a_delay_ends_although_the_agent_hangs(lab):
-    site = Installation(lab)
-    db1 = site.machines[0]
-    site.client(direct=True)
-    db1.run("pgregent pause --reason test")
-    with site.cut_off(db1):
-        wait_for(lambda: re.search("syn.*drop", db1.run("nft list ruleset")), "new connections are delayed")
-        db1.run("systemctl kill --kill-whom=main --signal=STOP pgregent-agent")
-    assert re.search("syn.*drop", db1.run("nft list ruleset"))
-    wait_for(lambda: ask(site.application, with_hosts(site.dsn, [db1]), "SELECT true"), "a new connection", 15)
-    db1.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
-
-
 def test_a_subscription_leaves_a_cut_off_primary(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines

@@ -37,6 +37,7 @@ def install(lab: hosts.Lab) -> pathlib.Path:
         shutil.copy(BUILD / "agent/pgregent-agent", program)
         with contextlib.suppress(FileNotFoundError):  # The demo does without.
             shutil.copy(BUILD / "agent/rewind_filter.so", lab.directory)
+            shutil.copy(BUILD / "agent/pgregent_nocancel.so", lab.directory)
     return program
 
 

@@ -176,7 +176,6 @@ static void take_sample(struct world *world, unsigned at)
     sample->is_full = sample->is_nearly_full = server->in_recovery && server->crowded;
     sample->acks = world->lists[server->loaded.list].acks;
     sample->lsn = postgres_position(server).lsn;
-    sample->is_stalled = !server->in_recovery && sample->acks > 0 && !host_can_commit(world, at);
     for (const struct walsender *it = server->senders; it < server->senders + SENDERS; it++) {
         if (it->pid != 0) {
             const bool is_heard = world->now_ms - it->replied_ms < EVIDENCE_MS;
@@ -192,14 +191,8 @@ static struct host_facts look(const struct world *world, unsigned at)
 {
     const struct host *host = &sim_hosts[at];
     const char *route = node_addresses[host->route].server;
-    unsigned n_reached = 0;
-    for (unsigned i = 0; i < world->options.servers; i++) {
-        n_reached +=
-            i == at || (sim_hosts[i].agent != AGENT_STOPPED && network_open(world, HOST_OF(at), HOST_OF(i)));
-    }
     return (struct host_facts){
         .has_standby_signal = world->servers[at].disk.standby_file,
-        .is_out_of_reach = 2 * n_reached <= world->options.servers,
         .pooler = {.is_guarded = true,
                    .is_listening = host->gate == PORT_OPEN,
                    .route = route,
@@ -226,7 +219,7 @@ static void run_agent(struct world *world, unsigned at)
     if (is_due) {
         routing_tick(&host->routing, world->now_ms);
     }
-    if (is_due || decision->wants_sample || decision->wants_report) {
+    if (is_due || decision->wants_sample) {
         take_sample(world, at);
     }
     host->n_unanswered = world->servers[host->route].paused ? host->n_unanswered + 1 : 0;

@@ -76,6 +76,9 @@ void findings_sort(struct action *action);
 /* Asks one node; the action shares its owner's inspection. */
 void run_inspection(struct action *action, int step);
 
+/* Adds the findings on the library that keeps commits from being cancelled. */
+void run_nocancel(struct action *action, int step);
+
 /* --- access.c */
 
 /* Reads what the node's pg_hba.conf depends on, and tries a login as the replication role. Closes action->look. */

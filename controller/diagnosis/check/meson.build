@@ -5,5 +5,5 @@ readiness_dep = declare_dependency(link_with: readiness, dependencies: readiness
 
 # The prerequisite checks, which run as actions.
 check = static_library('check', 'access.c', 'adoption.c', 'certificate.c', 'check.c', 'compare.c', 'findings.c',
-  'hba.c', 'node.c', 'requirements.c', 'slots.c', 'survey.c', dependencies: snapshot_dep)
+  'hba.c', 'nocancel.c', 'node.c', 'requirements.c', 'slots.c', 'survey.c', dependencies: snapshot_dep)
 check_dep = declare_dependency(link_with: check, dependencies: [readiness_dep, snapshot_dep])

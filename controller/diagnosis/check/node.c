@@ -357,7 +357,21 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, LOCALES, ACCESS, DONE, FAILED };
+    enum {
+        START,
+        ASK,
+        SEEN,
+        REPLICATOR,
+        RIGHTS,
+        SETTINGS,
+        ASK_FILES,
+        FILES,
+        CANCELS,
+        LOCALES,
+        ACCESS,
+        DONE,
+        FAILED
+    };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {
@@ -387,8 +401,9 @@ void run_inspection(struct action *action, int step)
     case ASK_FILES: action_call(action, run_read_snapshot, FILES); return;
     case FILES:
         take_snapshot(action);
-        action_call(action, run_read_slots, LOCALES);
+        action_call(action, run_read_slots, CANCELS);
         return;
+    case CANCELS: action_call(action, run_nocancel, LOCALES); return;
     case LOCALES: action_call(action, run_locales, ACCESS); return;
     case ACCESS: action_call(action, run_access, DONE); return;
     case DONE: action_return(action); return;

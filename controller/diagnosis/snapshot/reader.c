@@ -4,10 +4,14 @@
 #include <string.h>
 
 #include "base/memory.h"
+#include "cluster/nocancel.h"
 
-/* The columns are the members of the two structs. This comes first, because it updates the session's flags pending_restart. */
+/* The columns are the members of the two structs. This comes first, because it updates the session's flags pending_restart.
+ * The agent's file is left out: it only adds its library to those of the line that it overrides. */
 static const char lines_sql[] =
-    "SELECT lower(name), setting, sourcefile, sourceline, error, applied FROM pg_file_settings ORDER BY seqno";
+    "SELECT lower(name), setting, sourcefile, sourceline, error,"
+    " applied OR (" IS_PRELOAD_SQL " AND error IS NULL AND bool_or(applied) OVER ()) FROM pg_file_settings"
+    " WHERE (" IS_NOCANCEL_FILE_SQL ") IS NOT true OR error IS NOT NULL ORDER BY seqno";
 
 static const char parameters_sql[] =
     "SELECT lower(name), vartype, unit, context, boot_val, setting, source, pending_restart,"

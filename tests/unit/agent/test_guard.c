@@ -495,41 +495,6 @@ static enum barrier_action barrier_after(uint64_t ms)
     return decision.barrier.action;
 }
 
-static void test_a_delay_lasts_until_commits_go_on(void **state)
-{
-    (void)state;
-    facts.is_out_of_reach = true;
-    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
-    facts.is_out_of_reach = false;
-    routing.local.is_stalled = true;
-    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
-    facts.is_out_of_reach = true;
-    assert_int_equal(barrier_after(200), BARRIER_DELAY);
-    facts.is_out_of_reach = false;
-    assert_int_equal(barrier_after(200), BARRIER_DELAY);
-    facts.is_out_of_reach = true;
-    routing.local.is_stalled = false;
-    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
-    routing.local.is_stalled = true;
-    assert_int_equal(barrier_after(200), BARRIER_DELAY);
-}
-
-static void test_a_delay_ends_without_standbys(void **state)
-{
-    routing.local.is_stalled = facts.is_out_of_reach = true;
-    assert_int_equal(barrier_after(3100), BARRIER_DELAY);
-    assert_int_equal(barrier_after(200), BARRIER_ADMIT); /* The leader has confirmed it. */
-
-    assert_int_equal(as_primary(state), 0);
-    routing.local.is_stalled = facts.is_out_of_reach = true;
-    leader = NULL;
-    assert_int_equal(barrier_after(7100), BARRIER_DELAY);
-    assert_int_equal(barrier_after(200), BARRIER_ADMIT);
-
-    decision = (struct decision){0}; /* As a new primary, it has never committed. */
-    assert_int_equal(barrier_after(100), BARRIER_ADMIT);
-}
-
 static void test_a_full_standby_refuses_only_while_another_host_does_better(void **state)
 {
     (void)state;
@@ -585,8 +550,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_a_full_standby_refuses_only_while_another_host_does_better, as_standby),
         cmocka_unit_test_setup(test_a_full_standby_opens_when_it_is_promoted, as_standby),
-        cmocka_unit_test_setup(test_a_delay_lasts_until_commits_go_on, as_primary),
-        cmocka_unit_test_setup(test_a_delay_ends_without_standbys, as_primary),
         cmocka_unit_test_setup(test_a_host_that_loses_packets_needs_no_leader_to_close, as_primary),
         cmocka_unit_test_setup(test_a_primary_that_loses_packets_stays_open_while_it_commits, as_primary),
         cmocka_unit_test_setup(test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start,

@@ -38,14 +38,6 @@ static void test_the_hook_gets_longer_the_more_it_has_to_do(void **state)
     AT_LEAST(VIP_REROUTE_MS, MISROUTED_MS);
 }
 
-/* Otherwise a request to cancel gets through in between. */
-static void test_a_delay_lasts_until_the_port_has_closed(void **state)
-{
-    (void)state;
-    AT_LEAST(DELAY_MS, STEP_DOWN_MS + EVIDENCE_MS + MINORITY_MS);
-    AT_LEAST(UNACKNOWLEDGED_MS, 2 * DECIDE_EVERY_MS);
-}
-
 static void test_the_kernel_acts_only_after_several_missed_renewals(void **state)
 {
     (void)state;
@@ -73,7 +65,6 @@ int main(void)
         cmocka_unit_test(test_evidence_outlasts_two_lost_messages),
         cmocka_unit_test(test_a_new_agent_listens_before_it_closes),
         cmocka_unit_test(test_the_hook_gets_longer_the_more_it_has_to_do),
-        cmocka_unit_test(test_a_delay_lasts_until_the_port_has_closed),
         cmocka_unit_test(test_the_kernel_acts_only_after_several_missed_renewals),
         cmocka_unit_test(test_the_address_moves_in_order),
     };
