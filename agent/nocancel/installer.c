@@ -13,22 +13,22 @@
 #include "agent/settings.h"
 #include "base/block.h"
 #include "base/clock.h"
-#include "base/file.h"
 #include "base/memory.h"
 #include "base/pg_conninfo.h"
 #include "cluster/nocancel.h"
 
-enum { TIMEOUT_MS = 5000, RETRY_MS = 10000 };
+enum { TIMEOUT_MS = 5000, RETRY_MS = 10000, LIBRARY_SIZE_MAX = 1 << 20 };
 
 #define IS_BASE_SQL IS_PRELOAD_SQL " AND sourcefile !~ '/" AUTO_CONF "$'"
 // clang-format off
 static const char question[] =
     "SELECT bool_or(applied), " NOCANCEL_ENABLED_SQL ", current_setting('config_file'),"
     LAST_SETTING_SQL("setting", IS_BASE_SQL " AND NOT " IS_NOCANCEL_FILE_SQL) ","
-    LAST_SETTING_SQL(IS_NOCANCEL_FILE_SQL, IS_BASE_SQL) ", current_setting('server_version_num')::int / 10000"
+    LAST_SETTING_SQL(IS_NOCANCEL_FILE_SQL, IS_BASE_SQL) ", current_setting('server_version_num')::int / 10000,"
+    " current_setting('" NOCANCEL_SINCE "', true)"
     " FROM pg_catalog.pg_file_settings";
 // clang-format on
-enum column { IS_VALID, IS_ENABLED, CONFIG_FILE, OTHER_LIBRARIES, IS_LAST, MAJOR };
+enum column { IS_VALID, IS_ENABLED, CONFIG_FILE, OTHER_LIBRARIES, IS_LAST, MAJOR, SINCE };
 
 static struct {
     const struct agent_config *config;
@@ -38,9 +38,11 @@ static struct {
     uint64_t retry_ms;
     /* Of a round: */
     char config_file[PATH_MAX], others[SETTING_VALUE_SIZE], tried[PATH_MAX], sql[2 * PATH_MAX];
-    bool is_last; /* No line outside postgresql.auto.conf overrides ours. */
+    char since[32]; /* As the server has read it. */
+    bool is_last;   /* No line outside postgresql.auto.conf overrides ours. */
 } installer;
 
+#define UNTRIED          ".untried"
 #define STATE_PATH(name) TEXT("%s/" name, installer.config->state_dir)
 
 static void finish(const PGresult *result, const struct error *err)
@@ -87,16 +89,17 @@ static char *move_block(bool is_wanted, bool may_stay)
 }
 
 /* Ends the round. With @settings "", nothing is left but the copy: open sessions need it for their parallel workers. */
-static void configure(const char *settings, bool may_stay, const char *news)
+static void configure(const char *settings, const char *since, bool may_stay, const char *news)
 {
     const char *path = STATE_PATH(NOCANCEL_FILE);
     char *config = move_block(*settings != '\0', may_stay);
-    if (config != NULL && has_text(path, settings) && has_text(installer.config_file, config)) {
+    if (config != NULL && has_text(path, settings) && has_text(installer.config_file, config) &&
+        strcmp(since, installer.since) == 0) {
         finish(NULL, NULL);
     } else if (config != NULL && declared_replace(installer.config_file, config) &&
                (*settings != '\0' ? file_replace(path, settings, true) : tree_remove(path))) {
         log_info("nocancel.changed", "msg=\"%s\"", news);
-        asker_ask_more(&installer.asker, "SELECT pg_catalog.pg_reload_conf()", finish);
+        asker_ask_local(&installer.asker, installer.config, "postgres", "SELECT pg_reload_conf()", finish);
     } else {
         log_warning("nocancel.failed",
                     "reason_code=file_access_failed message=\"%s\" msg=\"could not change %s or %s\"",
@@ -114,7 +117,7 @@ static void give_up(const char *why)
     setting_write(out, NOCANCEL_FAILURE, why);
     (void)fclose(out);
     installer.retry_ms = clock_now_ms() + RETRY_MS;
-    configure(settings, true, TEXT("new sessions do not load " NOCANCEL_NAME ": %s", why));
+    configure(settings, "", true, TEXT("new sessions do not load " NOCANCEL_NAME ": %s", why));
     free(settings);
 }
 
@@ -133,7 +136,7 @@ static void preload(void)
                        installer.others));
     setting_write(out, NOCANCEL_SINCE, since);
     (void)fclose(out);
-    configure(settings, installer.is_last, "new sessions load " NOCANCEL_NAME);
+    configure(settings, since, installer.is_last, "new sessions load " NOCANCEL_NAME);
     free(settings);
 }
 
@@ -142,25 +145,30 @@ static void preload(void)
 /* Sets @tried: to a new file if the package has another library than the copy. False: see errno. */
 static bool choose_copy(void)
 {
-    char path[PATH_MAX], *packaged = NULL, *copy = NULL;
-    size_t length = 0, copy_length = 0;
-    struct error err;
-    (void)file_read(path_of_private_file(NOCANCEL_LIBRARY, path), &packaged, &length, &err);
-    (void)file_read(STATE_PATH(NOCANCEL_LIBRARY), &copy, &copy_length, &err);
+    char path[PATH_MAX], *packaged = allocate(LIBRARY_SIZE_MAX), *copy = allocate(LIBRARY_SIZE_MAX);
+    const long size =
+        file_read_at(path_of_private_file(NOCANCEL_LIBRARY, path), 0, packaged, LIBRARY_SIZE_MAX);
     const bool is_new =
-        packaged != NULL && (copy_length != length || copy == NULL || memcmp(copy, packaged, length) != 0);
-    (void)text_format(installer.tried, PATH_MAX, "%s%s", STATE_PATH(NOCANCEL_LIBRARY),
-                      is_new ? ".untried" : "");
-    const bool is_there = !is_new || file_replace_bytes(installer.tried, packaged, length);
+        size > 0 && (file_read_at(STATE_PATH(NOCANCEL_LIBRARY), 0, copy, LIBRARY_SIZE_MAX) != size ||
+                     memcmp(copy, packaged, (size_t)size) != 0);
+    (void)text_format(installer.tried, PATH_MAX, "%s%s", STATE_PATH(NOCANCEL_LIBRARY), is_new ? UNTRIED : "");
+    const bool is_there = !is_new || file_replace_bytes(installer.tried, packaged, (size_t)size);
     free(packaged);
     free(copy);
     return is_there;
 }
 
+static void try_library(void);
+
+/* If a new library does not load, the old copy may still do. */
 static void on_loaded(const PGresult *result, const struct error *err)
 {
     if (err != NULL && (err->code != ERR_REJECTED || starts_with(err->sqlstate, "57"))) {
         finish(result, err);
+    } else if (err != NULL && ends_with(installer.tried, UNTRIED) &&
+               path_exists(STATE_PATH(NOCANCEL_LIBRARY))) {
+        installer.tried[strlen(installer.tried) - strlen(UNTRIED)] = '\0';
+        try_library();
     } else if (err != NULL) {
         give_up(err->message);
     } else if (rename(installer.tried, STATE_PATH(NOCANCEL_LIBRARY)) != 0) {
@@ -170,9 +178,16 @@ static void on_loaded(const PGresult *result, const struct error *err)
     }
 }
 
-static void on_settings(const PGresult *result, const struct error *err)
+static void try_library(void)
 {
     char literal[2 * PATH_MAX - 16];
+    (void)pg_literal_format(installer.tried, literal, sizeof literal);
+    (void)text_format(installer.sql, sizeof installer.sql, "LOAD %s", literal);
+    asker_ask_local(&installer.asker, installer.config, "postgres", installer.sql, on_loaded);
+}
+
+static void on_settings(const PGresult *result, const struct error *err)
+{
     if (err != NULL || *PQgetvalue(result, 0, IS_VALID) != 't') {
         finish(result, &(struct error){.code = ERR_INVALID});
         return;
@@ -180,17 +195,16 @@ static void on_settings(const PGresult *result, const struct error *err)
     const long major = strtol(PQgetvalue(result, 0, MAJOR), NULL, 10);
     (void)text_format(installer.config_file, PATH_MAX, "%s", PQgetvalue(result, 0, CONFIG_FILE));
     (void)text_format(installer.others, SETTING_VALUE_SIZE, "%s", PQgetvalue(result, 0, OTHER_LIBRARIES));
+    (void)text_format(installer.since, sizeof installer.since, "%s", PQgetvalue(result, 0, SINCE));
     installer.is_last = *PQgetvalue(result, 0, IS_LAST) == 't';
     if (*PQgetvalue(result, 0, IS_ENABLED) != 't') {
-        configure("", false, "new sessions do not load " NOCANCEL_NAME ", because it is not enabled");
+        configure("", "", false, "new sessions do not load " NOCANCEL_NAME ", because it is not enabled");
     } else if (major < NOCANCEL_MAJOR_FIRST || major > NOCANCEL_MAJOR_LAST) {
         give_up(TEXT("it does not support PostgreSQL %ld", major));
     } else if (!choose_copy()) {
         give_up(TEXT("could not write %s: %s", installer.tried, strerror(errno)));
     } else {
-        (void)pg_literal_format(installer.tried, literal, sizeof literal);
-        asker_ask_more(&installer.asker, text_format(installer.sql, sizeof installer.sql, "LOAD %s", literal),
-                       on_loaded);
+        try_library();
     }
 }
 
