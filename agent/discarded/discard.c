@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/discarded/divergence.h"
 #include "agent/discarded/kept.h"
 #include "agent/discarded/relations.h"
 #include "agent/discarded/tail.h"
@@ -20,6 +21,7 @@
 
 /* A worker carries out one job. A clone may take hours, and the primary is not asked again after it. */
 static struct lineage primary_lineage;
+static uint64_t divergence; /* See divergence_find(). */
 
 static bool is_standby(const struct job *job)
 {
@@ -106,8 +108,8 @@ static void examine_tail(struct job *job, struct tail *tail, json_t *report)
     json_decref(reports);
 }
 
-/* NULL: the node is a standby on the primary's timeline. */
-static json_t *examine(struct job *job)
+/* NULL: the node is a standby that has only the primary's WAL. @primary is NULL the second time. */
+static json_t *examine(struct job *job, struct primary *primary)
 {
     struct tail tail = {0};
     struct error err;
@@ -120,9 +122,18 @@ static json_t *examine(struct job *job)
     tail.lineage.history = history != NULL ? history : "";
     bool is_namesake = !is_standby(job) &&
                        primary_has_other_timeline(job, timeline, settings_read_stamp(job->data).rule_number);
-    const struct fork fork = fork_find(tail.lineage, primary_lineage, is_namesake);
+    struct fork fork = fork_find(tail.lineage, primary_lineage, is_namesake);
     json_t *report = NULL;
     tail.fork = fork.at;
+    if (is_readable && primary != NULL) {
+        divergence = divergence_find(job, primary, &tail);
+    }
+    if (divergence != 0) {
+        tail.fork = fork.at =
+            (struct position){lineage_timeline_before(tail.lineage, divergence), divergence};
+        fork.next_timeline =
+            is_standby(job) ? 0 : fork.next_timeline; /* No failover has left that WAL behind. */
+    }
     if (is_readable && fork.at.lsn != 0) {
         report = begin_report(job, &fork);
         examine_tail(job, &tail, report);
@@ -202,7 +213,7 @@ void discard_before_stop(struct job *job, struct primary *primary)
         return;
     }
     primary_lineage = (struct lineage){primary->position.timeline, primary_history(job, primary)};
-    json_t *report = examine(job);
+    json_t *report = examine(job, primary);
     /* That may have taken a minute, and a failover may need the server by now. */
     if (node_was_placed_since(job) || (strcmp(job->verb, "rejoin") == 0 && node_has_newer_orders(job))) {
         job_try_later(
@@ -219,7 +230,7 @@ void discard_before_stop(struct job *job, struct primary *primary)
 void discard_after_stop(struct job *job)
 {
     if (primary_lineage.history != NULL && journal_has_server(job)) {
-        hold_if_due(job, examine(job));
+        hold_if_due(job, examine(job, NULL));
     }
 }
 

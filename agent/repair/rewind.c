@@ -141,38 +141,24 @@ static void fetch_own_wal(const struct rejoin *rejoin, uint64_t lsn)
 static bool shares_wal(struct rejoin *rejoin, uint64_t lsn)
 {
     const struct wal *wal = &rejoin->supply.wal;
-    char name[SEGMENT_NAME_SIZE];
     uint64_t last = (lsn - 1) % wal->segment_bytes;
     uint64_t offset = last < wal->page_bytes ? 0 : (last / wal->page_bytes - 1) * wal->page_bytes;
     size_t length = last + 1 - offset;
     struct position start = {wal_newest_timeline_at(wal, lsn - 1), lsn - length};
-    char *theirs = primary_ask(
-        rejoin->job, &rejoin->primary,
-        TEXT(
-            "SELECT encode(pg_read_binary_file('pg_wal/' || name, %" PRIu64 ", %zu, false), 'hex')"
-            " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
-            offset, length, wal_segment_name(wal, start, name) + 8));
-    if (theirs == NULL) {
+    unsigned char *ours = allocate(length), *theirs = allocate(length);
+    long n = primary_read_wal(rejoin->job, &rejoin->primary, wal, start.lsn, theirs, length);
+    if (n < 0) {
         primary_fail(rejoin->job, &rejoin->primary, "cannot read the WAL of",
                      "Check the login and grants of rewind.user.");
     }
-    unsigned char *ours = allocate(length), *archived = allocate(length);
     errno = 0;
     bool is_same = wal_read(wal, start, ours, length);
     job_require(rejoin->job, is_same || errno == 0 || errno == ENOENT, "read the WAL in", wal->directory);
-    if (is_same && *theirs == '\0') {
-        is_same = supply_fetch_spare(&rejoin->supply, lsn - 1) &&
-                  file_read_at(TEXT("%s/" SPARE_SEGMENT, rejoin->job->work), offset, archived, length) ==
-                      (long)length &&
-                  memcmp(ours, archived, length) == 0;
-    } else {
-        is_same &= strlen(theirs) == 2 * length;
+    if (is_same && n == 0 && supply_fetch_spare(&rejoin->supply, lsn - 1)) {
+        n = file_read_at(TEXT("%s/" SPARE_SEGMENT, rejoin->job->work), offset, theirs, length);
     }
-    for (size_t i = 0; is_same && *theirs != '\0' && i < length; i++) {
-        is_same = strtoul((char[]){theirs[2 * i], theirs[2 * i + 1], '\0'}, NULL, 16) == ours[i];
-    }
+    is_same = is_same && n == (long)length && memcmp(ours, theirs, length) == 0;
     free(ours);
-    free(archived);
     free(theirs);
     return is_same;
 }

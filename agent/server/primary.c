@@ -332,6 +332,27 @@ bool primary_is_reachable(const struct primary *primary)
     return is_reachable;
 }
 
+long primary_read_wal(struct job *job, struct primary *primary, const struct wal *wal, uint64_t lsn,
+                      unsigned char *ret_bytes, size_t length)
+{
+    char name[SEGMENT_NAME_SIZE];
+    char *hex = primary_ask(
+        job, primary,
+        TEXT(
+            "SELECT encode(pg_read_binary_file('pg_wal/' || name, %" PRIu64 ", %zu, false), 'hex')"
+            " FROM pg_ls_dir('pg_wal', false, false) AS name WHERE name LIKE '________%s' ORDER BY name DESC LIMIT 1",
+            lsn % wal->segment_bytes, length, wal_segment_name(wal, (struct position){1, lsn}, name) + 8));
+    if (hex == NULL) {
+        return -1;
+    }
+    const size_t n = strnlen(hex, 2 * length) / 2;
+    for (size_t i = 0; i < n; i++) {
+        ret_bytes[i] = (unsigned char)strtoul((char[]){hex[2 * i], hex[2 * i + 1], '\0'}, NULL, 16);
+    }
+    free(hex);
+    return (long)n;
+}
+
 char *primary_history(struct job *job, struct primary *primary)
 {
     if (primary->position.timeline <= 1) {

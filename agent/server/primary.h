@@ -4,6 +4,7 @@
 
 #include <libpq-fe.h>
 
+#include "agent/wal/wal.h"
 #include "agent/worker/job.h"
 #include "base/pg_conninfo.h"
 #include "base/position.h"
@@ -51,6 +52,10 @@ bool primary_is_reachable(const struct primary *primary);
 /* Fails the job with "WHAT NAME: ERROR", after a question that got no answer. @hint may be NULL. */
 __attribute__((noreturn)) void primary_fail(struct job *job, const struct primary *primary, const char *what,
                                             const char *hint);
+
+/* Reads from the primary's pg_wal, within one segment. Returns how many bytes it has there, or -1: see @error. */
+long primary_read_wal(struct job *job, struct primary *primary, const struct wal *wal, uint64_t lsn,
+                      unsigned char *ret_bytes, size_t length);
 
 /* The primary's history file, "" on timeline 1. The caller frees it. */
 char *primary_history(struct job *job, struct primary *primary);
