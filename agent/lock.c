@@ -37,9 +37,9 @@ bool lock_as_agent(const char *state_dir)
     return lock_take(state_dir, "agent.lock") >= 0;
 }
 
-bool lock_agent_is_running(const char *state_dir)
+pid_t lock_find_agent(const char *state_dir)
 {
-    return lock_find_holder(state_dir, "agent.lock") != 0;
+    return lock_find_holder(state_dir, "agent.lock");
 }
 
 /* The file has the length 1 while it is in use, which needs no space on a full disk. */

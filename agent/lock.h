@@ -19,7 +19,12 @@ pid_t lock_holder(const char *state_dir);
 /* The agent's own lock, which it holds until it ends. False with errno EAGAIN: another agent has it. */
 bool lock_as_agent(const char *state_dir);
 /* Not for the agent itself, for the same reason. */
-bool lock_agent_is_running(const char *state_dir);
+pid_t lock_find_agent(const char *state_dir);
+
+static inline bool lock_agent_is_running(const char *state_dir)
+{
+    return lock_find_agent(state_dir) != 0;
+}
 
 /* Any other lock, in the file @name. Closing the descriptor releases it. -1 with errno EAGAIN: it has a holder. */
 int lock_take(const char *state_dir, const char *name);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
+#include "cluster/nocancel.h"
 
 /* A restart of the primary is recorded as a switchover that turns back, and a restore as a failover. */
 const char *recovery_kind(const json_t *recovery)
@@ -64,6 +65,12 @@ const char *recovery_loss(const json_t *recovery)
     }
     if (is_set(recovery, "asynchronous") || *text_of(recovery, "loss") != '\0') {
         return "possibly some (asynchronous)";
+    }
+    if (strcmp(text_of(recovery, "doubt"), "restored_primary") == 0) {
+        return "possibly some (the old primary was restored, and served before that was noticed)";
+    }
+    if (*text_of(recovery, "doubt") != '\0') {
+        return "possibly some (sessions without " NOCANCEL_NAME " could cancel their wait for a standby)";
     }
     return find_resumption(recovery) != NULL || is_set(recovery, "over") ? "none" : "none so far";
 }

@@ -91,8 +91,10 @@ struct observation {
     bool replay_lag_known;   /* The same controller hears the primary, too. False from format 1. */
     uint64_t replay_lag_ms;  /* The age of the oldest WAL that it has not replayed (health/lag.h). */
     uint32_t synced_slots;   /* Failover slots that would survive its promotion. */
-    char stamp[STAMP_SIZE];  /* From the file, not the session (rule.stamp in docs/internals/protocol.md). */
-    bool settings_damaged;   /* pg_file_settings has errors: a reload would change nothing. */
+    bool holds_slots;        /* A primary whose agent has yet to admit some standby (R18). */
+    bool ignores_cancels;   /* Every session of an application has loaded the library (cluster/nocancel.h). */
+    char stamp[STAMP_SIZE]; /* From the file, not the session (rule.stamp in docs/internals/protocol.md). */
+    bool settings_damaged;  /* pg_file_settings has errors: a reload would change nothing. */
     char pending_restart[TEXT_SIZE]; /* Settings that wait for a restart, comma-separated. */
     /* Empty unless it is known to lack data, or cannot read it: 'tablespace "cold" is empty or missing at /srv/cold'. */
     char missing_data[TEXT_SIZE];

@@ -8,6 +8,8 @@
 
 #include "base/pg_conninfo.h"
 #include "base/text.h"
+#include "cluster/held_slots.h"
+#include "cluster/nocancel.h"
 #include "cluster/own_sessions.h"
 #include "cluster/pending_restart.h"
 #include "cluster/storage_report.h"
@@ -20,8 +22,8 @@
  * the one before until the next restart point, and what it holds would be taken for WAL of that (R14). */
 static const char question[] =
     /* Each call of this function costs as much as a tenth of the rest, and more with every session. */
-    "WITH activity AS MATERIALIZED (SELECT pid, usesysid, application_name, client_addr, backend_type, wait_event"
-    "  FROM pg_stat_get_activity(NULL)) "
+    "WITH activity AS MATERIALIZED (SELECT pid, usesysid, application_name, client_addr, backend_type, wait_event,"
+    "  backend_start FROM pg_stat_get_activity(NULL)) "
     "SELECT host(inet_server_addr()), (SELECT system_identifier FROM pg_control_system()),"
     " current_setting('server_version_num'),"
     " state.standby,"
@@ -63,6 +65,8 @@ static const char question[] =
     "   (2964, 'pg_db_role_setting')) AS catalog (relation, name) USING (relation)"
     "  WHERE mode = 'AccessExclusiveLock' AND granted) END,"
     " (SELECT max(application_name) FROM activity WHERE " IS_BUSY_AGENT_SQL "),"
+    " CASE WHEN NOT standby THEN"
+    "  EXISTS (SELECT FROM pg_get_replication_slots() WHERE slot_name ~ '" HELD_SLOT_PATTERN "') END,"
     " hashtext(pg_current_snapshot()::text) "
     "FROM (SELECT pg_is_in_recovery() AS standby) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
@@ -70,7 +74,8 @@ static const char question[] =
     " CROSS JOIN (SELECT count(*) > 0,"
     "   (array_agg(setting ORDER BY seqno DESC) FILTER (WHERE name = 'pgregent.stamp'))[1],"
     "   (array_agg(setting ORDER BY seqno DESC) FILTER (WHERE name = 'synchronous_standby_names'))[1],"
-    "   NOT bool_or(applied)"
+    "   NOT bool_or(applied), " NOCANCEL_LOADED_SQL " AND (" NOCANCEL_SINCE_SQL
+    "    > (SELECT min(backend_start) FROM activity WHERE " IS_APPLICATION_SQL ")) IS NOT true"
     "   FROM pg_show_all_file_settings() WHERE pg_conf_load_time()::text <> $1) AS file"
     " LEFT JOIN (SELECT activity.application_name, host(activity.client_addr), pid, walsender.state = "
     "'streaming', sync_priority, "
@@ -115,6 +120,7 @@ enum column {
     FILE_STAMP,
     FILE_NAMES,
     FILE_DAMAGED,
+    FILE_IGNORES_CANCELS,
     SENDER_NAME,
     SENDER_ADDRESS,
     SENDER_PID,
@@ -132,6 +138,7 @@ enum column {
     REPLAY_WAIT,
     LOCKED_CATALOG,
     AGENT_NAME,
+    HOLDS_SLOTS,
     SNAPSHOT,
     COLUMN_NR
 };
@@ -195,6 +202,7 @@ static void read_settings(struct probe_memory *memory, const PGresult *result, s
         (void)snprintf(memory->file_names, sizeof memory->file_names, "%s", text(result, 0, FILE_NAMES));
         (void)snprintf(ret->stamp, sizeof ret->stamp, "%s", text(result, 0, FILE_STAMP));
         ret->settings_damaged = truth(result, 0, FILE_DAMAGED);
+        ret->ignores_cancels = truth(result, 0, FILE_IGNORES_CANCELS);
         copy_list(ret->pending_restart, sizeof ret->pending_restart, text(result, 0, PENDING_RESTART));
         (void)snprintf(ret->locked_catalog, sizeof ret->locked_catalog, "%s",
                        text(result, 0, LOCKED_CATALOG));
@@ -237,6 +245,7 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     (void)snprintf(ret->replay_wait, sizeof ret->replay_wait, "%s", text(result, 0, REPLAY_WAIT));
     ret->apply_delay_ms = number(result, 0, APPLY_DELAY_MS);
     ret->synced_slots = (uint32_t)number(result, 0, SYNCED_SLOTS);
+    ret->holds_slots = truth(result, 0, HOLDS_SLOTS);
     read_settings(memory, result, ret);
     /* A restart changes the time of the last reload too. WAL is no sign of a change: mere reads write some. */
     (void)snprintf(memory->state, sizeof memory->state, "%s %s %d%d%d %s", text(result, 0, SNAPSHOT),

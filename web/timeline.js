@@ -63,6 +63,10 @@ function verdict(it) {
   if (STEPS.indexOf(it.step) < STEPS.indexOf("committed")) {
     return badge("warning", "not finished");
   }
+  if (it.doubt && !mayHaveLost(it)) {
+    return badge("warning", it.doubt === "restored_primary" ? "restored primary: commits may be lost"
+                                                             : "cancelled commits may be lost");
+  }
   return mayHaveLost(it)
     ? badge("warning", "asynchronous: commits may be lost")
     : badge("good", "no acknowledged commit lost");

@@ -168,6 +168,7 @@ interface Recovery {
   accept_loss: boolean;
   writes_stopped_ms?: number|null;
   asynchronous?: boolean;
+  doubt?: string | null;
   loss: string | null;
   rolled_back: boolean;
   restart?: boolean;

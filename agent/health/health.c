@@ -31,7 +31,7 @@ static struct {
         char *text; /* Not NULL while it is being written. */
         int error;
     } saving;
-    uint64_t sampled_ms;
+    uint64_t sampled_ms, opening_until_ms;
     bool is_watching, is_report_due, was_primary;
 } health;
 
@@ -88,6 +88,7 @@ void health_tell_peers(void)
     report.vip = health.vip;
     report.pools = health.pools;
     report.is_lookup_unused = health.is_lookup_unused;
+    report.has_opened_slots = clock_now_ms() < health.opening_until_ms;
     peers_tell(&report);
 }
 
@@ -170,6 +171,12 @@ void health_share_vip(struct vip_standing standing)
         health.vip = standing;
         health_tell_peers();
     }
+}
+
+void health_share_opening(uint64_t until_ms)
+{
+    health.opening_until_ms = until_ms;
+    health_tell_peers();
 }
 
 void health_take_sample(void)

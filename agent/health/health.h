@@ -19,10 +19,11 @@ const struct routing *health_routing(void);
 bool health_is_watching(void);  /* Does it sample the server, and listen to the other agents? */
 bool health_is_connected(void); /* To the local server, right now. */
 
-/* For every later report to the other agents. The first keeps a reference, and the last tells them of a change at once. */
+/* For every later report to the other agents. The first keeps a reference, and the last two tell them of a change at once. */
 void health_share_pools(json_t *pools);
 void health_share_lookup(bool is_unused);
 void health_share_vip(struct vip_standing standing);
+void health_share_opening(uint64_t until_ms);
 void health_tell_peers(void);
 void health_take_sample(void);
 void health_test_logins(bool tests);

@@ -25,6 +25,7 @@
 #include "agent/supervisor/health_check.h"
 #include "agent/supervisor/requests.h"
 #include "agent/supervisor/supervisor.h"
+#include "agent/wal/slot_files.h"
 #include "agent/worker/job.h"
 #include "base/certificate_check.h"
 #include "vip/message.h"
@@ -32,11 +33,13 @@
 enum { EXIT_BAD_CONFIGURATION = 2, RECOVER_TIMEOUT_MS = 60000 };
 
 static const char usage[] =
-    "usage: pgregent-agent [--config FILE] [--check-config | --before-stop | --await-route]\n"
+    "usage: pgregent-agent [--config FILE] [--check-config | --await-route]\n"
+    "       pgregent-agent [--config FILE] --before-start | --before-stop\n"
     "       pgregent-agent --barrier | --supervise | --check-health | --service VERB NAME\n"
     "\n"
     "  --config FILE    default: /etc/pgregent/agent.yaml\n"
     "  --check-config   check the file and the certificates, then exit\n"
+    "  --before-start   for PostgreSQL's unit: keep standbys out until they are compared\n"
     "  --before-stop    for PostgreSQL's unit: wait until the clients have moved away\n"
     "  --await-route    for PgBouncer's unit: exit with 1 unless its route is right\n"
     "  --barrier        for its own unit: turn clients away when the agent asks\n"
@@ -139,13 +142,26 @@ static void on_stop(uv_signal_t *handle, int signal)
     uv_stop(handle->loop);
 }
 
+static void on_slots_held(uv_signal_t *handle, int signal)
+{
+    (void)handle;
+    (void)signal;
+    comparison_begin(&agent);
+}
+
 static void watch_signals(void)
 {
-    static const int numbers[] = {SIGHUP, SIGTERM, SIGINT};
-    static uv_signal_t handles[sizeof numbers / sizeof numbers[0]];
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        (void)uv_signal_init(agent.loop, &handles[i]);
-        (void)uv_signal_start(&handles[i], numbers[i] == SIGHUP ? on_reload : on_stop, numbers[i]);
+    static struct {
+        int number;
+        uv_signal_cb cb;
+        uv_signal_t handle;
+    } signals[] = {{.number = SIGHUP, .cb = on_reload},
+                   {.number = SIGTERM, .cb = on_stop},
+                   {.number = SIGINT, .cb = on_stop},
+                   {.number = SLOTS_HELD_SIGNAL, .cb = on_slots_held}};
+    for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
+        (void)uv_signal_init(agent.loop, &signals[i].handle);
+        (void)uv_signal_start(&signals[i].handle, signals[i].cb, signals[i].number);
     }
 }
 
@@ -197,6 +213,7 @@ static int run(void)
     anchor_resume(&agent.config);
     recover_files();
     health_open(&agent, ports_decide);
+    comparison_begin(&agent);
     space_start(&agent);
     ports_configure(&agent);
     schedule_start(&agent);
@@ -220,6 +237,10 @@ static int serve_unit(int option)
     if (option == 'r') {
         return gate_await(&agent.config) ? EXIT_SUCCESS : EXIT_FAILURE;
     }
+    if (option == 'B') {
+        slot_files_hold(&agent.config);
+        return EXIT_SUCCESS;
+    }
     planned_stop_announce(&agent.config);
     vip_pause(&agent.config.vip, VIP_SERVER);
     return EXIT_SUCCESS;
@@ -227,14 +248,21 @@ static int serve_unit(int option)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"config", required_argument, NULL, 'c'}, {"check-config", no_argument, NULL, 'k'},
-        {"worker", no_argument, NULL, 'w'},       {"keeper", required_argument, NULL, 'K'},
-        {"help", no_argument, NULL, 'h'},         {"version", no_argument, NULL, 'V'},
-        {"before-stop", no_argument, NULL, 's'},  {"await-route", no_argument, NULL, 'r'},
-        {"barrier", no_argument, NULL, 'b'},      {"supervise", no_argument, NULL, 'S'},
-        {"check-health", no_argument, NULL, 'H'}, {"service", required_argument, NULL, 'v'},
-        {"join", required_argument, NULL, 'j'},   {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"config", required_argument, NULL, 'c'},
+                                            {"check-config", no_argument, NULL, 'k'},
+                                            {"worker", no_argument, NULL, 'w'},
+                                            {"keeper", required_argument, NULL, 'K'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"version", no_argument, NULL, 'V'},
+                                            {"before-stop", no_argument, NULL, 's'},
+                                            {"await-route", no_argument, NULL, 'r'},
+                                            {"barrier", no_argument, NULL, 'b'},
+                                            {"supervise", no_argument, NULL, 'S'},
+                                            {"check-health", no_argument, NULL, 'H'},
+                                            {"service", required_argument, NULL, 'v'},
+                                            {"join", required_argument, NULL, 'j'},
+                                            {"before-start", no_argument, NULL, 'B'},
+                                            {NULL, 0, NULL, 0}};
     struct error err = {0};
     const char *verb = NULL, *copy = NULL;
     int task = 0;
@@ -246,6 +274,7 @@ int main(int argc, char **argv)
         switch (option) {
         case 'c': config_path = optarg; break;
         case 'b':
+        case 'B':
         case 'k':
         case 's':
         case 'S':
@@ -281,7 +310,7 @@ int main(int argc, char **argv)
     if (task == 'S') {
         return supervisor_main();
     }
-    if (task == 's' || task == 'r') {
+    if (task == 'B' || task == 's' || task == 'r') {
         return serve_unit(task);
     }
     if (load(&agent, task != 'k', print_warning, &err) != ERR_OK) {

@@ -1,5 +1,5 @@
 # The agent's own process, which never blocks.
 agent_sources += files(
-  'admissions.c', 'control.c', 'direct.c', 'expiry.c', 'old_lookup.c', 'operation.c', 'own_database.c',
+  'admissions.c', 'comparison.c', 'control.c', 'direct.c', 'expiry.c', 'old_lookup.c', 'operation.c', 'own_database.c',
   'own_roles.c', 'passwords.c', 'restarter.c', 'revocations.c', 'schedule.c', 'space.c', 'trial_watch.c', 'vip.c',
   'ports.c', 'subscriptions.c', 'verbs.c')

@@ -38,6 +38,10 @@ void own_database_tick(const struct agent *agent);
 /* That database is new, and lacks pgregent's privileges. @has_policy: they include POLICY_GRANTS_SQL. */
 void own_database_grant(const struct agent *agent, bool has_policy);
 
+/* Opens the slots that are held (cluster/held_slots.h). When the agent starts, and when some have been held. */
+void comparison_begin(struct agent *agent);
+void comparison_hear_peer(const struct peer_report *report);
+
 /* Makes the commits of the primary's subscriptions synchronous. Every second. */
 void subscriptions_tick(const struct agent *agent);
 

@@ -11,6 +11,7 @@
 static void on_peer(const char *name, const struct peer_report *report)
 {
     if (health_hear_peer(name, report)) {
+        comparison_hear_peer(report);
         old_lookup_hear_peer(name, report);
         pool_sizer_hear_peer(name, report->pools);
     }

@@ -115,7 +115,7 @@ void routing_set_nodes(struct routing *routing, const struct node_address *nodes
 void routing_hear_leader(struct routing *routing, const struct leader_orders *orders, uint64_t now_ms);
 void routing_hear_peer(struct routing *routing, const char *name, const struct peer_report *report,
                        uint64_t now_ms);
-/* The caller adds the last three members. */
+/* The caller adds the last four members. */
 void routing_describe(const struct routing *routing, struct peer_report *ret_report, uint64_t now_ms);
 void routing_member(const struct routing *routing, struct member *ret_member);
 

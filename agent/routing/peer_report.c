@@ -39,6 +39,7 @@ static const struct field report_fields[] = {
     FIELD_STRUCT(struct peer_report, member, member_schema),
     FIELD_STRUCT(struct peer_report, vip, vip_schema),
     FIELD_BOOL(struct peer_report, is_lookup_unused, .key = "lookup_unused"),
+    FIELD_BOOL(struct peer_report, has_opened_slots, .key = "opened_slots"),
     FIELD_JSON(struct peer_report, pools),
     FIELD_END};
 static const struct schema report_schema = SCHEMA("report", struct peer_report, report_fields);

@@ -48,6 +48,7 @@ struct peer_report {
     struct member member;
     struct vip_standing vip;
     bool is_lookup_unused; /* agent/process/old_lookup.c */
+    bool has_opened_slots; /* A moment ago (agent/process/comparison.c). */
     json_t *pools;         /* agent/pooler/pool_sizer.h; borrowed. */
 };
 

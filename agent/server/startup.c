@@ -10,6 +10,7 @@
 #include "agent/server/server.h"
 #include "agent/server/unit.h"
 #include "agent/server/wal_archive.h"
+#include "agent/wal/slot_files.h"
 #include "base/container.h"
 #include "cluster/reasons.h"
 
@@ -55,6 +56,7 @@ static char *quote_options(struct job *job, const struct names *options)
 static void run_pg_ctl(struct job *job, bool waits, const char *const *more_options)
 {
     struct names options = {0};
+    slot_files_hold(job->config);
     options_add_last(job->config, job->data, &options);
     options_add(&options, more_options);
     char *quoted = quote_options(job, &options);

@@ -24,7 +24,8 @@ const struct recovery *record_find_origin(const struct record *record, uint32_t 
 bool record_began_without_loss(const struct record *record, uint32_t timeline)
 {
     const struct recovery *origin = record_find_origin(record, timeline);
-    return origin != NULL && !origin->accept_loss && origin->loss[0] == '\0' && !origin->is_asynchronous;
+    return origin != NULL && !origin->accept_loss && origin->loss[0] == '\0' && !origin->is_asynchronous &&
+           origin->doubt != DOUBT_RESTORED;
 }
 
 unsigned record_list_lossless(const struct record *record, uint32_t ret_timelines[TIMELINES_MAX])

@@ -224,6 +224,8 @@ void batch_complete(struct core *core, struct commands *out);
 /* A standby that held more before than the primary does now; NO_NODE: as it should be. A primary sends what it
  * has on disk, so it has lost some of that: its files were put back from a backup, or the disk lied. */
 uint32_t suspicion_better_standby(const struct core *core);
+/* The same by the verdict of its FOLLOW. */
+uint32_t synchronous_find_ahead(const struct core *core);
 
 /* The primary has failed, and @cause keeps a failover from beginning. Like wait_because(). */
 bool suspicion_block(struct core *core, struct problem cause);

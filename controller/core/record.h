@@ -55,6 +55,16 @@ enum step { STEP_MAP(X) STEP_NR };
 enum recovery_kind { RECOVERY_KIND_MAP(X) RECOVERY_KIND_NR };
 #undef X
 
+/* Why a failover that keeps the promise may still have lost commits that a client saw succeed. */
+#define DOUBT_MAP(X)                                                                                         \
+    X(NONE, "none")                                                                                          \
+    X(CANCELS, "cancelled_waits")   /* Some sessions of the old primary lacked the library. */               \
+    X(RESTORED, "restored_primary") /* It had lost WAL, and its standbys were not kept out (R18). */
+#define X(name, text) DOUBT_##name,
+enum doubt { DOUBT_MAP(X) };
+#undef X
+extern const char *const doubt_names[];
+
 /* What has to be done to a node before it may follow again; the later ones mend more. */
 #define DUTY_MAP(X)                                                                                          \
     X(NONE, "none")                                                                                          \
@@ -135,6 +145,7 @@ struct recovery {
     uint64_t
         down_ms; /* A failover: so long before it began, the old primary was last seen able to commit. 0: unknown. */
     bool restores;         /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
+    enum doubt doubt;
 };
 
 struct hook_result {

@@ -224,6 +224,7 @@ static const struct field recovery_fields[] = {
     FIELD_BOOL(struct recovery, is_unattended, .since = 3),
     FIELD_BOOL(struct recovery, skips_checkpoint, .since = 3),
     FIELD_U64(struct recovery, down_ms, .since = 4),
+    FIELD_ENUM(struct recovery, doubt, doubt_names, .since = 5),
     FIELD_BOOL(struct recovery, restores, .since = 4),
     FIELD_END,
 };
@@ -368,6 +369,8 @@ static const struct field observation_fields[] = {
     FIELD_BOOL(struct observation, replay_lag_known, .since = 2),
     FIELD_U64(struct observation, replay_lag_ms, .since = 2),
     FIELD_U32(struct observation, synced_slots, .since = 2),
+    FIELD_BOOL(struct observation, holds_slots, .since = 5),
+    FIELD_BOOL(struct observation, ignores_cancels, .since = 5),
     FIELD_TEXT(struct observation, stamp),
     FIELD_BOOL(struct observation, settings_damaged),
     FIELD_TEXT(struct observation, pending_restart, .since = 2),

@@ -242,6 +242,16 @@ uint32_t suspicion_better_standby(const struct core *core)
     return NO_NODE;
 }
 
+/* A standby that the primary has to give way to. Where slots are held, positions do not decide that: the primary may
+ * have acknowledged new commits through the standbys that its agent has admitted (R18). */
+static uint32_t find_better(const struct core *core)
+{
+    const struct seen *primary = view_latest(core, core->record.primary);
+    return primary != NULL && primary->observation.holds_slots && !MUTANT("r18-positions-decide")
+               ? synchronous_find_ahead(core)
+               : suspicion_better_standby(core);
+}
+
 static bool is_standby_now(const struct core *core)
 {
     const struct observation *seen = view_since_step(core, core->record.primary);
@@ -250,7 +260,7 @@ static bool is_standby_now(const struct core *core)
 
 static bool replace_dead_primary(struct core *core, struct commands *out)
 {
-    uint32_t primary = core->record.primary, better = suspicion_better_standby(core);
+    uint32_t primary = core->record.primary, better = find_better(core);
     if (!view_is_dead(core, primary) && !is_standby_now(core) && better == NO_NODE) {
         forget_veto(core, CAUSE_DEAD);
         return view_verdict(core, primary) == VERDICT_DOWN &&

@@ -239,7 +239,7 @@ bool synchronous_is_dropping(const struct core *core, uint32_t node)
 
 /* A standby whose FOLLOW found that the primary has lost some of what it had sent (R4); NO_NODE: there is none. What
  * that primary acknowledged by itself would be built on the loss. */
-static uint32_t find_ahead(const struct core *core)
+uint32_t synchronous_find_ahead(const struct core *core)
 {
     for (uint32_t i = 0; i < core->n_slots; i++) {
         if (core->tasks[COMMAND_FOLLOW][i].code == ERR_DAMAGED && core->record.nodes[i].duty == DUTY_NONE) {
@@ -338,7 +338,7 @@ static nodeset note_shortages(struct core *core, const struct seen *primary)
     core->shortage_is_final = core->shortage_is_final && core->shortage_since_ms != 0;
     core->shortage_since_ms =
         note_since(core, nodeset_count(all) < core->record.settings.acks, core->shortage_since_ms);
-    const bool falls_back = needs_local && find_ahead(core) == NO_NODE &&
+    const bool falls_back = needs_local && synchronous_find_ahead(core) == NO_NODE &&
                             (site_shortage_has_lasted(core, primary) ||
                              (core->shortage_since_ms != 0 && shortage_has_lasted(core, primary)));
     return falls_back ? all : wanted;
@@ -377,7 +377,7 @@ static bool change_rule(struct core *core, struct commands *out)
     nodeset eligible = note_shortages(core, primary);
     uint32_t acks = record->settings.acks;
     if (nodeset_count(eligible) < acks) {
-        uint32_t ahead = find_ahead(core);
+        uint32_t ahead = synchronous_find_ahead(core);
         bool degrade = record->settings.on_shortage == ON_SHORTAGE_DEGRADE && ahead == NO_NODE &&
                        core->shortage_since_ms != 0 && shortage_has_lasted(core, primary);
         /* A primary that waits for nobody, against the policy: as adopted, or after a change by hand. */

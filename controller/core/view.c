@@ -164,9 +164,25 @@ bool view_is_dead(const struct core *core, uint32_t node)
     return true;
 }
 
+/* If no controller has seen the primary since it started, the standbys show how the cluster is set up. */
+static enum doubt find_doubt(const struct core *core)
+{
+    const struct seen *primary = view_latest(core, core->record.primary);
+    if (primary != NULL && !primary->observation.holds_slots && suspicion_better_standby(core) != NO_NODE) {
+        return DOUBT_RESTORED;
+    }
+    for (uint32_t i = 0; primary == NULL && i < core->n_slots; i++) {
+        primary = view_exists(core, i) ? view_latest(core, i) : NULL;
+    }
+    return primary != NULL && primary->observation.ignores_cancels ? DOUBT_NONE : DOUBT_CANCELS;
+}
+
 void view_testify(const struct core *core, struct recovery *ret_recovery)
 {
-    enum { DOWN_MS_FORMAT = 4 };
+    enum { DOWN_MS_FORMAT = 4, DOUBT_FORMAT = 5 };
+    if (core->format >= DOUBT_FORMAT && ret_recovery->kind == RECOVERY_FAILOVER) {
+        ret_recovery->doubt = find_doubt(core);
+    }
     if (core->format >= DOWN_MS_FORMAT && ret_recovery->kind == RECOVERY_FAILOVER &&
         core->outcome.served_ms != 0) {
         ret_recovery->down_ms = core->now_ms - core->outcome.served_ms + 1;

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "setup/container/container.h"
+#include "setup/host/install_paths.h"
 #include "setup/pooler/pooler.h"
 #include "setup/postgres/server.h"
 
@@ -145,6 +146,8 @@ int container_discard_server(struct error *err)
 static bool start_server(const struct setup *setup)
 {
     if (!server_is_running(setup)) {
+        (void)account_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--before-start"),
+                          NULL, NULL);
         /* Its exit code proves nothing: in PostgreSQL 18 it is 0 if a standby that was shut down does not start. */
         (void)PG_CTL(setup, NULL, "start", "--timeout=3", "-D", setup->host.data_dir, "-l",
                      CONTAINER_SERVER_LOG);

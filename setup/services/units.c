@@ -101,7 +101,9 @@ static const char *stop_timeout(const char *unit)
 /* A drop-in can only append commands, so ours repeats those of the unit after its own. */
 static const char *server_drop_in(const struct setup *setup)
 {
-    const char *unit_text = "", *owner = setup->host.owner;
+    const char *unit_text = "",
+               *agent = text_printf("-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT,
+                                    setup->host.owner, (unsigned)setup->postgres.gid);
     (void)account_run(&root_account, ARGUMENTS("systemctl", "cat", setup->host.service), &unit_text, NULL);
     return text_printf("# Written by pgregent init or join, which replace it. See " PGREGENT_DOCDIR
                        "/docs/reference/agent.md.\n"
@@ -114,12 +116,11 @@ static const char *server_drop_in(const struct setup *setup)
                        "# PostgreSQL recovers by itself when the kernel kills a backend for lack of memory.\n"
                        "OOMPolicy=continue\n"
                        "ExecStartPre=-+/bin/rm -f /run/pgregent-agent/stop\n"
+                       "ExecStartPre=%s --before-start\n"
                        "ExecStop=\n"
-                       "ExecStop=-+/usr/bin/setpriv --reuid=%s --regid=%u --init-groups " AGENT
-                       " --before-stop\n%s",
+                       "ExecStop=%s --before-stop\n%s",
                        setup->bundle.vip == NULL ? "" : " pgregent-vip.service", crash_settings(unit_text),
-                       stop_timeout(setup->host.service), owner, (unsigned)setup->postgres.gid,
-                       unit_stop_commands(unit_text));
+                       stop_timeout(setup->host.service), agent, agent, unit_stop_commands(unit_text));
 }
 
 /* Only exit code 1 keeps PgBouncer from starting, so it still starts once pgregent is removed. Waiting for the route
@@ -205,8 +206,11 @@ static bool plan_units(struct setup *setup)
     find_changes(setup, changes);
     bool guards = is_new ? pooler_is_guarded(setup) : changes[POOLER_UNIT].path != NULL;
     if (changes[SERVER_UNIT].path != NULL) {
-        plan_add(setup, "Let a stop of %s switch over first, as in a reboot or a package upgrade: %s.",
-                 setup->host.service, changes[SERVER_UNIT].path);
+        plan_add(
+            setup,
+            "Let a stop of %s switch over first, as in a reboot or a package upgrade, and a start compare "
+            "the standbys' WAL first: %s.",
+            setup->host.service, changes[SERVER_UNIT].path);
     }
     if (guards) {
         plan_add(

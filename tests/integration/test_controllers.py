@@ -126,4 +126,4 @@ def test_json_log_tells_a_failover_and_keeps_user_text_whole(lab):
     assert [line["event"] for line in story if line["event"].startswith("failover.") and line["level"] == "info"] == [
         "failover.detached", "failover.chosen", "failover.promoted", "failover.committed", "failover.completed"]
     assert len(story) <= 12
-    assert "pg1" in story[0]["msg"] and "no acknowledged commit was lost" in story[-1]["msg"]
+    assert "pg1" in story[0]["msg"] and "a commit whose wait a client cancelled" in story[-1]["msg"]

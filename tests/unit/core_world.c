@@ -267,6 +267,7 @@ static void observe(struct world *w)
                 .replay_lag_known = s->replay_lag_ms != 0,
                 .replay_lag_ms = s->replay_lag_ms,
                 .synced_slots = s->synced_slots,
+                .ignores_cancels = true,
                 .settings_damaged = s->settings_damaged,
                 .receiver_silent_ms = s->silent_ms,
                 .in_recovery = s->in_recovery,

@@ -35,6 +35,7 @@ struct server {
 
     uint64_t attended_ms; /* uv_now() of the last executor_attend() that did something there. */
     uint64_t kept_ms;     /* uv_now() when a rollout last gave it a new primary_conninfo; 0: never. */
+    uint64_t held_since_ms, held_ms; /* When FOLLOW first and last found its slot held (R18). */
     /* Where nodes.replication_host leads, as far as this controller can tell. */
     struct addresses replicates_from;
     struct resolve resolve;

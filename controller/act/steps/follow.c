@@ -38,21 +38,6 @@ static bool has_lost_some(const struct action *action)
            !record_contains(record, action->notes->timeline, held);
 }
 
-static void refuse_loser(struct action *action)
-{
-    const struct record *record = &action->record;
-    const char *upstream = record->nodes[action->command.upstream].spec.name;
-    char held[LSN_TEXT_SIZE];
-    action_report(
-        action, ERR_DAMAGED,
-        PROBLEM(.code = "primary_lost_wal",
-                .message = PHRASE("it has WAL up to %s that the primary %s lacks",
-                                  lsn_format(action->result.position.lsn, held, sizeof held), upstream),
-                .hint = PHRASE("Was %s restored from a backup? Run `pgregent failover` to keep that WAL, or "
-                               "`pgregent node reclone` to discard it.",
-                               upstream)));
-}
-
 static void refuse_without_a_clone(struct action *action, const char *what)
 {
     action->result.diverged = action->result.needs_clone = true;
@@ -134,8 +119,7 @@ static void run_examine_supply(struct action *action, int step)
         return;
     case COMPARE:
         if (has_another_history(action)) {
-            refuse_without_a_clone(action,
-                                   "has another timeline history than this standby");
+            refuse_without_a_clone(action, "has another timeline history than this standby");
         } else {
             action_go(action, ASK);
         }
@@ -237,6 +221,7 @@ void run_follow(struct action *action, int step)
         EXAMINED,
         REACHED,
         LEARNT,
+        LOST,
         JUDGED,
         SUPPLIED,
         POINT,
@@ -325,7 +310,7 @@ void run_follow(struct action *action, int step)
     case REACHED: action_call(action, run_lineage, LEARNT); return;
     case LEARNT:
         if (action->notes->is_known && has_lost_some(action)) {
-            refuse_loser(action);
+            action_call(action, run_await_comparison, LOST);
         } else if (!record_contains(record, action->notes->timeline, action->result.position) &&
                    !MUTANT("r9-history-unread")) {
             char lsn[LSN_TEXT_SIZE], why[TEXT_SIZE];
@@ -342,6 +327,7 @@ void run_follow(struct action *action, int step)
             action_call(action, run_judge_end, JUDGED);
         }
         return;
+    case LOST: refuse_loser(action); return;
     case JUDGED: action_call(action, run_examine_supply, SUPPLIED); return;
     case SUPPLIED: action_call(action, run_admit, POINT); return;
     case POINT:

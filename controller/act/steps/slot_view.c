@@ -178,12 +178,25 @@ void slot_view_note_idle(struct slot_view *view, const struct slot_view *before,
 
 const struct slot *slot_view_find(const struct slot_view *view, const char *name)
 {
-    for (unsigned i = 0; i < view->n_slots; i++) {
-        if (strcmp(view->slots[i].name, name) == 0) {
-            return &view->slots[i];
+    const struct slot *held = NULL;
+    const char *node, *owner;
+    const bool may_be_held = !view->in_recovery && slot_state_parse(name, &node) == SLOT_OPEN;
+    for (const struct slot *slot = view->slots; slot != NULL && slot < view->slots + view->n_slots; slot++) {
+        if (strcmp(slot->name, name) == 0) {
+            return slot;
+        }
+        if (may_be_held && slot_state_is_held(slot_state_parse(slot->name, &owner)) &&
+            strcmp(owner, node) == 0) {
+            held = slot_state_of(slot) > slot_state_of(held) ? slot : held;
         }
     }
-    return NULL;
+    return held;
+}
+
+enum slot_state slot_state_of(const struct slot *slot)
+{
+    const char *node;
+    return slot != NULL ? slot_state_parse(slot->name, &node) : SLOT_MISSING;
 }
 
 /* --- Names */

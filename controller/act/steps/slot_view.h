@@ -2,7 +2,7 @@
 #ifndef STEPS_SLOT_VIEW_H
 #define STEPS_SLOT_VIEW_H
 
-#include "cluster/slot_names.h"
+#include "cluster/held_slots.h"
 #include "controller/act/action/action.h"
 
 enum {
@@ -64,7 +64,7 @@ void slot_view_release(struct slot_view *view);
 /* Sets idle_since_ms in @view, which was taken at @now_ms. @before may be empty. */
 void slot_view_note_idle(struct slot_view *view, const struct slot_view *before, uint64_t now_ms);
 
-/* NULL: there is none of that name. */
+/* NULL: there is none of that name. On a primary, the slot of a standby may be held under another (R18). */
 const struct slot *slot_view_find(const struct slot_view *view, const char *name);
 
 /* "pgregent_pg2" */
@@ -73,6 +73,8 @@ char *slot_format(const struct record *record, uint32_t node, char *ret_text, si
 char *cascade_slot_format(const struct record *record, uint32_t node, char *ret_text, size_t size);
 /* Do its name and that of another node differ only in - and _? Then neither gets an optional slot. */
 bool slot_is_ambiguous(const struct record *record, uint32_t node);
+/* Of a slot that was found as that of a standby; it may be NULL. */
+enum slot_state slot_state_of(const struct slot *slot);
 bool slot_name_is_valid(const char *name);
 bool slot_is_ours(const char *name);
 

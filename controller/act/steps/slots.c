@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "controller/act/steps/configure.h"
 #include "controller/act/steps/notes.h"
+#include "controller/act/steps/upstream.h"
 
 /* One standby counts once (R9).
  *
@@ -16,6 +17,7 @@
 
 /* For the walsender of a frozen standby to exit. A slot that stays in use longer has another user. */
 enum { FORMER_SLOT_PATIENCE_MS = 2000 };
+enum { AGENT_PATIENCE_MS = 30000, HELD_POLL_MS = 25 };
 
 char *slots_drop_format(const struct record *record, nodeset keep, char *ret_sql, size_t size)
 {
@@ -23,7 +25,8 @@ char *slots_drop_format(const struct record *record, nodeset keep, char *ret_sql
     (void)snprintf(ret_sql, size,
                    "SELECT count(pg_drop_replication_slot(slot_name)) FROM pg_replication_slots"
                    " WHERE starts_with(slot_name, '" STANDBY_SLOT_PREFIX "') AND NOT active"
-                   " AND NOT starts_with(slot_name, '" JOIN_SLOT_PREFIX "')"
+                   " AND NOT starts_with(slot_name, '" JOIN_SLOT_PREFIX
+                   "') AND slot_name !~ '" HELD_SLOT_PATTERN "'"
                    /* One that never was used is being given out just now. */
                    " AND restart_lsn IS NOT NULL AND slot_name <> ALL ('{%s}')",
                    slot_list_format(record, keep, list, sizeof list));
@@ -36,6 +39,70 @@ char *slots_drop_format(const struct record *record, nodeset keep, char *ret_sql
     " WHERE slot_name ~ '^(" pattern ")')"
 const char slots_of_its_own_sql[] = REMOVE_SQL(STANDBY_SLOT_PREFIX "|" CASCADE_SLOT_PREFIX);
 const char cascade_slots_sql[] = REMOVE_SQL(CASCADE_SLOT_PREFIX);
+
+/* --- A slot that is held (R18) */
+
+void refuse_loser(struct action *action)
+{
+    const struct record *record = &action->record;
+    const char *upstream = record->nodes[action->command.upstream].spec.name;
+    char held[LSN_TEXT_SIZE];
+    action_report(
+        action, ERR_DAMAGED,
+        PROBLEM(.code = "primary_lost_wal",
+                .message = PHRASE("it has WAL up to %s that the primary %s lacks",
+                                  lsn_format(action->result.position.lsn, held, sizeof held), upstream),
+                .hint = PHRASE("Was %s restored from a backup? Run `pgregent failover` to keep that WAL, or "
+                               "`pgregent node reclone` to discard it.",
+                               upstream)));
+}
+
+/* False: the standby need not wait for the primary's agent. If that agent does not work, the standby is verified by its
+ * position alone in the end. A primary that is to be replaced gets no standby. */
+static bool defers_to_agent(struct action *action, const struct slot_view *view, int again)
+{
+    char name[SLOT_NAME_SIZE];
+    struct server *server = action->server;
+    const uint64_t now = uv_now(action->executor->options.loop);
+    const enum slot_state state = slot_state_of(
+        slot_view_find(view, slot_format(&action->record, action->command.node, name, sizeof name)));
+    bool is_replaced = false;
+    for (unsigned i = 0; i < view->n_slots; i++) {
+        is_replaced |= slot_state_of(&view->slots[i]) == SLOT_AHEAD;
+    }
+    if (is_replaced || !slot_state_is_held(state) || now - server->held_ms > AGENT_PATIENCE_MS / 2) {
+        server->held_since_ms = now;
+    }
+    server->held_ms = now;
+    if (state == SLOT_AHEAD) {
+        refuse_loser(action);
+    } else if (state == SLOT_DIVERGED) {
+        action->result.needs_clone = true;
+        refuse_diverged(action, "it has WAL that the primary lacks since it was started from older files");
+    } else if (slot_state_is_held(state) && now - server->held_since_ms < AGENT_PATIENCE_MS) {
+        action_wait(action, HELD_POLL_MS, again,
+                    is_replaced ? "another standby has WAL that the primary lacks"
+                                : "the primary's agent has yet to compare its WAL; see that agent's log");
+    } else {
+        return false;
+    }
+    return true;
+}
+
+void run_await_comparison(struct action *action, int step)
+{
+    enum { START, SEEN };
+    struct slot_view view;
+    if (step == START) {
+        slot_view_ask(action, action_source(action), SEEN);
+        return;
+    }
+    slot_view_read(action, &view);
+    if (!defers_to_agent(action, &view, START)) {
+        action_return(action);
+    }
+    slot_view_release(&view);
+}
 
 /* --- A standby's slot */
 
@@ -63,6 +130,9 @@ static char *choose_slot(struct action *action, const struct slot_view *view, ch
                                     : slot_view_serves_slots(view, settings) &&
                                           (ours != NULL || slot_view_has_spare(view, 0));
     ret_sql[0] = '\0';
+    if (slot_state_is_held(slot_state_of(ours))) {
+        return text_format(ret_sql, size, HELD_SLOT_RENAME_SQL, name + strlen(STANDBY_SLOT_PREFIX), name);
+    }
     if (!is_required(action) &&
         (!is_wanted || slot_is_ambiguous(&action->record, action->command.node) || MUTANT("r9-no-slots"))) {
         (void)snprintf(name, SLOT_NAME_SIZE, "%s", former != NULL && !former->is_invalid ? former->name : "");
@@ -95,11 +165,13 @@ static char *choose_slot(struct action *action, const struct slot_view *view, ch
 static void provide(struct action *action, int again, int next)
 {
     struct slot_view view;
-    char sql[1024];
+    char sql[2048];
     slot_view_read(action, &view);
     const struct slot *former = find_former(action, &view);
-    if (former != NULL && former->is_active &&
-        uv_now(action->executor->options.loop) - action->since < FORMER_SLOT_PATIENCE_MS) {
+    if (defers_to_agent(action, &view, again)) {
+        /* It has gone on. */
+    } else if (former != NULL && former->is_active &&
+               uv_now(action->executor->options.loop) - action->since < FORMER_SLOT_PATIENCE_MS) {
         action_wait(action, POLL_MS, again, "its previous slot on the primary is still in use");
     } else if (choose_slot(action, &view, sql, sizeof sql)[0] != '\0') {
         action_ask(action, action_source(action), next, "%s", sql);
@@ -205,8 +277,10 @@ void run_reserve_wal(struct action *action, int step)
     if (step == START && record->settings.slots_mode != SLOTS_OFF &&
         !slot_is_ambiguous(record, action->command.node)) {
         action_rescue(action, DONE); /* The repair may well succeed without. */
-        action_ask(action, action->look, DONE, SLOT_RESERVE_SQL,
-                   slot_format(record, action->command.node, name, sizeof name));
+        (void)slot_format(record, action->command.node, name, sizeof name);
+        action_ask(action, action->look, DONE, "%s %s",
+                   TEXT(HELD_SLOT_RENAME_SQL, name + strlen(STANDBY_SLOT_PREFIX), name),
+                   TEXT(SLOT_RESERVE_SQL, name));
     } else {
         action_return(action);
     }
@@ -234,7 +308,8 @@ static void hold_consumers(struct action *action, int next)
         action_ask(action, action->server->session, next,
                    "SELECT count(pg_create_physical_replication_slot(name))"
                    " FROM (SELECT name FROM unnest('{%s}'::name[]) AS name"
-                   " WHERE name NOT IN (SELECT slot_name FROM pg_replication_slots) LIMIT %u) AS missing",
+                   " WHERE name NOT IN (SELECT regexp_replace(slot_name, '" HELD_SLOT_PATTERN
+                   "', '" STANDBY_SLOT_PREFIX "') FROM pg_replication_slots) LIMIT %u) AS missing",
                    action->notes->slot_list, view.n_free);
     } else {
         action_return(action);

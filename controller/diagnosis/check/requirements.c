@@ -288,7 +288,7 @@ const struct requirement required_settings[] = {
      "this minor release runs SQL correctly on replication connections",
      "this minor release ignores all but the first statement on a replication connection (bug 17379)",
      "Install the latest minor release.", .code = "minor_release_outdated"},
-    {SHOULD, 0,
+    {SHOULD, EFFECT_SHOWN,
      "CASE version / 10000 WHEN 13 THEN version >= 130021 WHEN 14 THEN version >= 140018"
      " WHEN 15 THEN version >= 150013 WHEN 16 THEN version >= 160009 WHEN 17 THEN version >= 170005 END",
      "this minor release waits for synchronous standbys immediately after a start",

@@ -222,6 +222,18 @@ static uint32_t find_owner(const struct planner *it, const char *name, size_t sk
     return NO_NODE;
 }
 
+/* Is it the slot of a node on this server? One that is held counts only while that node has no other. */
+static bool has_owner(const struct planner *it, const struct slot *slot)
+{
+    char name[SLOT_NAME_SIZE];
+    const char *node;
+    const uint32_t owner = slot_state_parse(slot->name, &node) != SLOT_MISSING
+                               ? find_owner(it, node, strlen(STANDBY_SLOT_PREFIX))
+                               : NO_NODE;
+    return owner != NO_NODE &&
+           slot_view_find(&it->view, slot_format(it->record, owner, name, sizeof name)) == slot;
+}
+
 static void drop_leftover_of_ours(struct planner *it, const struct slot *slot)
 {
     bool is_cascade = strncmp(slot->name, CASCADE_SLOT_PREFIX, strlen(CASCADE_SLOT_PREFIX)) == 0;
@@ -237,7 +249,7 @@ static void drop_leftover_of_ours(struct planner *it, const struct slot *slot)
             advance(it, slot, find_copied(it, world_is_abandoned(it->world, slot)));
         }
     } else if (is_cascade ? it->world->now_ms - slot->idle_since_ms >= CASCADE_IDLE_MS
-                          : find_owner(it, slot->name, 0) == NO_NODE) {
+                          : !has_owner(it, slot)) {
         drop(it, slot, NULL);
     }
 }
@@ -337,7 +349,8 @@ static void serve(struct planner *it, uint32_t standby, const char *name, bool i
                (settings->slots_mode == SLOTS_OFF && !needs_slot_anyway(it, standby))) {
         drop(it, slot, NULL);
     } else if (!is_listed && find_cascaded(it, standby) != 0) {
-        keep_copy(it, name, find_cascaded(it, standby), false); /* For when it falls back to the primary. */
+        keep_copy(it, slot->name, find_cascaded(it, standby),
+                  false); /* For when it falls back to the primary. */
     } else {
         hold(it, standby, slot,
              is_listed || (slot_view_listed(&it->view, it->record) & NODE_BIT(standby)) != 0);

@@ -60,7 +60,7 @@ static bool may_have_any(const json_t *report)
            *json_text_at(report, "unread") != '\0';
 }
 
-static json_t *summarize(const json_t *report, bool may_be_acknowledged, bool is_held)
+static json_t *summarize(const json_t *report, bool may_be_acknowledged, bool may_be_cancelled, bool is_held)
 {
     const uint64_t commits = json_count_at(report, "commits"), prepared = json_count_at(report, "prepared");
     const bool is_complete = *json_text_at(report, "unread") == '\0';
@@ -79,8 +79,9 @@ static json_t *summarize(const json_t *report, bool may_be_acknowledged, bool is
     }
     return json_sprintf(
         "%s %s %s%s beyond the fork. %s", node, is_held ? "is held with" : "had", count, also,
-        may_be_acknowledged
-            ? "Any of them may have been acknowledged."
+        may_be_acknowledged ? "Any of them may have been acknowledged."
+        : !may_be_cancelled
+            ? "They were never acknowledged to sessions with synchronous_commit = on."
             : "They were never acknowledged to sessions with synchronous_commit = on, unless a client cancelled its wait, as a driver's query timeout does.");
 }
 
@@ -88,13 +89,15 @@ static json_t *show_report(const struct record *record, const json_t *report, bo
 {
     const uint32_t slot = record_find(record, json_text_at(report, "node"));
     const bool is_held = is_newest && slot != NO_NODE && record_find_hold(record, slot) != NULL;
+    const struct recovery *origin = record_find_origin(record, next_timeline(report));
     const bool may_be_acknowledged =
         may_have_any(report) && (json_is_true(json_object_get(report, "own_timeline")) ||
                                  !record_began_without_loss(record, next_timeline(report)));
     return json_pack(
         "{s:s, s:o, s:o, s:I, s:o, s:I, s:I, s:o, s:o, s:o, s:b, s:b, s:o, s:I, s:o, s:I, s:o}", "node",
-        json_text_at(report, "node"), "summary", summarize(report, may_be_acknowledged, is_held), "time",
-        show_time((int64_t)json_count_at(report, "time_ms")), "timeline",
+        json_text_at(report, "node"), "summary",
+        summarize(report, may_be_acknowledged, origin != NULL && origin->doubt == DOUBT_CANCELS, is_held),
+        "time", show_time((int64_t)json_count_at(report, "time_ms")), "timeline",
         (json_int_t)json_count_at(report, "timeline"), "fork_lsn", show_lsn(json_count_at(report, "lsn")),
         "commits", (json_int_t)json_count_at(report, "commits"), "prepared",
         (json_int_t)json_count_at(report, "prepared"), "incomplete", show_optional(report, "unread"),

@@ -2,6 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_each.h"
+#include "base/json_stream.h"
 #include "controller/service/api/internal.h"
 
 static json_t *show_evidence(const struct api *api, const struct recovery *recovery)
@@ -91,6 +93,18 @@ static json_t *show_writes_stopped(const struct recovery *recovery)
                : json_null();
 }
 
+/* It ends once the old primary's agent has found no commit beyond the fork. */
+static json_t *show_doubt(const struct recovery *recovery, const json_t *discarded)
+{
+    bool is_open = recovery->doubt != DOUBT_NONE && recovery->candidate != recovery->old_primary;
+    JSON_EACH (report, discarded) {
+        is_open &= !json_text_is(report, "node", recovery->old_primary_name) ||
+                   json_count_at(report, "commits") + json_count_at(report, "prepared") > 0 ||
+                   *json_text_at(report, "incomplete") != '\0';
+    }
+    return is_open ? json_string(doubt_names[recovery->doubt]) : json_null();
+}
+
 static json_t *show_recovery(const struct api *api, const struct core *core, const struct recovery *recovery)
 {
     const struct record *record = &core->record;
@@ -98,9 +112,10 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
     uint32_t first_epoch = recovery->epoch + 1 - recovery->attempts;
     const struct task *failing =
         is_open && recovery->step == STEP_COMMITTED ? find_failing_hooks(core) : NULL;
+    json_t *discarded = show_discarded(&api->source, core, recovery->id);
     return json_pack(
         "{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, s:b, s:b, "
-        "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
+        "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
         "id", (json_int_t)recovery->id, "kind", recovery_kind_names[recovery->kind], "step",
         step_names[recovery->step], "over", !is_open || failing != NULL, "unfinished",
         failing == NULL ? json_null() : SHOW_TEXT(failing->text), "epoch", (int)recovery->epoch, "attempts",
@@ -115,8 +130,8 @@ static json_t *show_recovery(const struct api *api, const struct core *core, con
         (int)recovery->timeline, "switch_lsn", show_lsn(recovery->switch_lsn), "arithmetic",
         SHOW_TEXT(recovery->arithmetic), "positions", show_positions(recovery), "steps", show_steps(recovery),
         "skip_hooks", SHOW_TEXT(recovery->skip_hooks), "hooks",
-        show_ledger(&api->source, record, first_epoch, recovery->epoch), "discarded",
-        show_discarded(&api->source, core, recovery->id), "writes_stopped_ms", show_writes_stopped(recovery));
+        show_ledger(&api->source, record, first_epoch, recovery->epoch), "discarded", discarded,
+        "writes_stopped_ms", show_writes_stopped(recovery), "doubt", show_doubt(recovery, discarded));
 }
 
 /* The i-th recovery on record, the newest last; NULL behind it. Those in the history are over, be it because

@@ -1733,6 +1733,10 @@ components:
         restore: {type: boolean, description: It has made a restored backup the primary. Its kind is failover.}
         skips_checkpoint: {type: boolean, description: The old primary was to stop without a checkpoint.}
         asynchronous: {type: boolean, description: "Commits waited for no standby, so the last ones may be lost."}
+        doubt:
+          type: string
+          nullable: true
+          description: Why commits that a client saw succeed may be lost all the same, `cancelled_waits` or `restored_primary`.
         old_primary: {$ref: "#/components/schemas/Text"}
         new_primary: {$ref: "#/components/schemas/Text"}
         rule: {type: integer}

@@ -201,7 +201,11 @@ static void tell_closed(const struct story *story, const struct core *core)
     /* A switchover that went as planned has waited for all WAL of the old primary. */
     bool is_planned = recovery->kind == RECOVERY_SWITCHOVER && recovery->attempts == 1;
     bool is_lossy = !is_planned && may_lose_commits(story, recovery);
-    const char *nothing_lost = "; no acknowledged commit was lost";
+    const char *nothing_lost = recovery->doubt == DOUBT_NONE || recovery->candidate == recovery->old_primary
+                                   ? "; no acknowledged commit was lost"
+                               : recovery->doubt == DOUBT_CANCELS
+                                   ? "; a commit whose wait a client cancelled may be lost"
+                                   : "; commits since the old primary was restored may be lost";
     if (recovery->candidate == recovery->old_primary && recovery->restarts) {
         tell(core, LOG_LEVEL_INFO, "primary.restarted", recovery->candidate, "primary %s was restarted %s",
              primary, took);
