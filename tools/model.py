@@ -12,7 +12,7 @@ import sys
 import tempfile
 
 SOURCE = pathlib.Path(__file__).resolve().parent.parent / "tests/model/failover.pml"
-TAKEOVER = SOURCE.with_name("takeover.pml")
+TAKEOVER, START = SOURCE.with_name("takeover.pml"), SOURCE.with_name("start.pml")
 # How many numbers are given out (two for each recovery), and how many records written without a promotion.
 # A bound whose name begins with "takeover" is one of takeover.pml, where a recovery takes one number.
 BOUNDS = {
@@ -31,6 +31,7 @@ BOUNDS = {
     "takeover-changed": {"nodes": 3, "numbers": 3, "writes": 2, "changed": 1},
     "takeover-degrade": {"nodes": 3, "numbers": 3, "writes": 2, "degrade": 1},
     "takeover-rival": {"nodes": 3, "numbers": 1, "writes": 2, "rival": 1},
+    "start": {"starts": 3},
 }
 # 2.1 GB, and seven minutes of one processor for all.
 LARGE = {
@@ -46,7 +47,7 @@ STEP = re.compile(r" *\d+:\s+proc +(\d+) \(Node\) .*\[D_STEP(\d+)\]")
 
 
 def model_of(bound):
-    return TAKEOVER if bound.startswith("takeover") else SOURCE
+    return TAKEOVER if bound.startswith("takeover") else START if bound == "start" else SOURCE
 
 
 def build(directory, large, model=SOURCE):
@@ -88,7 +89,7 @@ def main():
     bounds, failed = LARGE if arguments.large else BOUNDS, False
     rows = [("the protocol", "0", name, name) for name in bounds]
     rows += [] if arguments.large else [(f"without {rule}", number, bound, what)
-                                        for model in (SOURCE, TAKEOVER)
+                                        for model in (SOURCE, TAKEOVER, START)
                                         for rule, number, bound, what in MUTANT.findall(model.read_text())]
     rows = [row for row in rows if not arguments.names or row[2] in arguments.names]
     rows.sort(key=lambda row: model_of(row[2]))

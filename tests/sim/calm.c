@@ -21,6 +21,7 @@ static bool work_of_server(struct world *world, unsigned at, bool lags)
         return false;
     }
     bool busy = postgres_reread_flag(world, at);
+    busy |= held_compare(world, at, ~0U);
     if (world->servers[at].in_recovery) {
         busy |= postgres_lose_upstream(world, at);
         busy |= postgres_reread_upstream(world, at);

@@ -221,12 +221,13 @@ static void check_strangers(struct world *world)
     }
     for (unsigned i = 0; gives_names && i < world->options.servers; i++) {
         const struct server *server = &world->servers[i];
-        if (record->nodes[i].duty != DUTY_RECLONE &&
+        if (record->nodes[i].duty != DUTY_RECLONE && !held_keeps_out(primary, i) &&
             would_pass(record, primary, &server->disk, server->disk.old_copy)) {
             check_failed(world, "I7: pg%u has diverged, and nothing tells", i + 1);
         }
-        if (would_pass(record, primary, &server->backup, true) ||
-            would_pass(record, primary, &server->suspect, true)) {
+        /* After such a restore, the guide has all earlier backups retired. */
+        if (!world->were_hosts_restored && (would_pass(record, primary, &server->backup, true) ||
+                                            would_pass(record, primary, &server->suspect, true))) {
             check_failed(world, "I7: a backup of pg%u has diverged, and nothing tells", i + 1);
         }
     }

@@ -23,6 +23,7 @@ static void put_in_place(struct world *world, unsigned at, const struct files *f
     server->replaced = ++world->last_pid;
     server->replayed = server->disk.len;
     server->slots = server->used_slots = server->cascade_slots = 0;
+    (void)memset(server->holds, 0, sizeof server->holds);
     server->fenced = 0;
 }
 
@@ -254,5 +255,6 @@ void files_init(struct server *server, unsigned at, uint64_t identifier, piece f
         .list = LIST_EMPTY, .upstream = NOBODY, .name = {.server = (uint8_t)at}, .stamp = "none"};
     (void)snprintf(disk->file.name.text, sizeof disk->file.name.text, "pg%u", at + 1);
     server->slots = server->used_slots = server->cascade_slots = 0;
+    (void)memset(server->holds, 0, sizeof server->holds);
     server->fenced = 0;
 }

@@ -37,6 +37,8 @@ static unsigned print_all(const struct marks *marks, bool reached)
     n += print("routes", "checked", marks->routes_checked, reached);
     n += print("log", "batched", marks->batched, reached);
     n += print("checkpoint", "skipped", marks->skipped_checkpoints, reached);
+    n += print("restored primary", "replaced", marks->restored_primaries_replaced, reached);
+    n += print("restored primary", "kept", marks->restored_primaries_kept, reached);
     n += print("replay", "skipped", marks->skipped_replays, reached);
     n += print("demote", "confirmed", marks->confirmed_demotes, reached);
     return n + print("log", "torn", marks->torn_logs, reached);

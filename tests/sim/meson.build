@@ -1,6 +1,6 @@
 # The core's object code in a simulated world (world.h): `sim --seeds 1-100000` looks for what breaks an invariant.
 world_sources = files('agents.c', 'calm.c', 'check.c', 'client.c', 'commands.c', 'controller.c', 'engine.c', 'executor.c', 'faults.c', 'files.c',
-  'marks.c', 'moves.c', 'operator.c', 'pitr.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
+  'held.c', 'marks.c', 'moves.c', 'operator.c', 'pitr.c', 'postgres.c', 'probe.c', 'raft.c', 'raft_disk.c', 'rules.c', 'schedule.c', 'sequel.c',
   'steps/adoption.c', 'steps/hooks.c', 'steps/old_primary.c', 'steps/pieces.c', 'steps/promotion.c',
   'steps/repair.c', 'steps/standby.c',
   'sites.c', 'situation.c', 'world.c', '../../health/broken.c', '../../health/detector.c', '../../health/verdict.c')

@@ -314,7 +314,7 @@ bool postgres_connect(struct world *world, unsigned at)
     unsigned end;
     if (!is_alive(upstream) || upstream->deaf || upstream->loaded.closed || /* Before PostgreSQL 15. */
         !network_open(world, HOST_OF(at), HOST_OF(server->upstream)) || sender == NULL ||
-        (server->has_slot && !may_attach(upstream, at, cascades)) ||
+        (server->has_slot && !may_attach(upstream, at, cascades)) || held_keeps_out(upstream, at) ||
         upstream->disk.identifier != server->disk.identifier ||
         !postgres_leads_on(upstream, &server->disk, &end) || leads_astray(world, server)) {
         return false;
@@ -322,6 +322,11 @@ bool postgres_connect(struct world *world, unsigned at)
     if (postgres_waits_for_another(upstream, server)) {
         return false;
     }
+    if (world->were_hosts_restored && postgres_timeline(upstream) == postgres_timeline(server) &&
+        files_have_diverged(&server->disk, &upstream->disk)) {
+        check_failed(world, "R18: pg%u streams from pg%u, which has other WAL", at + 1, server->upstream + 1);
+    }
+    upstream->holds[at] = upstream->in_recovery ? SLOT_MISSING : SLOT_OPEN;
     set_end(server, server->replayed);
     if (current_part(upstream)->timeline > server->disk.newest_timeline) {
         server->disk.newest_timeline = current_part(upstream)->timeline;
@@ -740,6 +745,7 @@ bool postgres_start(struct world *world, unsigned at)
     if (!postgres_can_start(server) || world_is_gone(world, at)) {
         return false;
     }
+    held_start(world, server);
     server->life = ++world->last_pid;
     server->up = true;
     server->in_recovery = server->disk.standby_file;

@@ -39,6 +39,7 @@ static void fill_answer(const struct world *world, const struct server *server, 
     seen->system_identifier = server->disk.identifier;
     seen->server_version = 150018;
     seen->in_recovery = server->in_recovery;
+    seen->holds_slots = held_has_any(server);
     seen->position = (struct position){timeline_shown(server), postgres_position(server).lsn};
     seen->receive_lsn = server->in_recovery ? lsn_of(server->disk.len) : 0;
     seen->receiver_streaming = server->receiver != 0 && !server->waits;

@@ -23,6 +23,7 @@ enum { CLOCK_EVENTS = 4 }; /* So many times more at PACE_CLOCK, where most are t
     X(aside)                                                                                                 \
     X(cascade)                                                                                               \
     X(hold)                                                                                                  \
+    X(held)                                                                                                  \
     X(sites)                                                                                                 \
     X(west)                                                                                                  \
     X(north)                                                                                                 \
@@ -71,6 +72,7 @@ static void end(struct world *world)
         sequel_take_at_word(world);
         calm_settle(world);
         calm_watch(world);
+        held_restore_hosts(world);
         sequel_play(world);
         if (world->options.anew != 0) {
             calm_begin_anew(world);
@@ -123,6 +125,7 @@ static void draw_options(uint64_t *random, struct options *options)
     options->restores = options->format == 3 && random_below(&aside, 6) == 0;
     options->backlog = random_below(&aside, 3) == 0;
     options->routes = random_below(&aside, 8) == 0;
+    options->held = options->routes == 0 && random_below(&aside, 3) == 0;
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */

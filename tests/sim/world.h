@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "base/error.h"
+#include "cluster/held_slots.h"
 #include "controller/core/core.h"
 #include "health/detector.h"
 #include "tests/sim/raft_disk.h"
@@ -83,6 +84,7 @@ struct options {
     uint32_t fence;     /* No failover without the `fence` hook. */
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
     uint32_t routes;    /* Time passes evenly, and the agents decide which ports admit clients (hosts.h). */
+    uint32_t held;      /* A primary's start holds the slots, and at last all hosts are restored (held.c). */
     uint32_t hold;      /* rejoin.on_loss: hold */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
@@ -221,6 +223,7 @@ struct server {
     bool has_slot;
     uint8_t slots, used_slots; /* One bit for each standby; a slot admits one walsender at a time. */
     uint8_t cascade_slots;     /* Likewise, for those that it serves as a standby. */
+    enum slot_state holds[SERVERS_MAX]; /* With the option `held`, every standby has a slot in that sense. */
     uint32_t receiver;         /* pid of the walsender at @upstream that it streams from; 0: none. */
     uint8_t receives_from;
     uint32_t asked; /* The timeline that the receiver was asked for. */
@@ -358,6 +361,7 @@ struct marks {
     uint64_t confirmed_demotes;   /* To a leader that found the primary down. */
     uint64_t skipped_replays;     /* By a standby that was frozen. */
     uint64_t skipped_checkpoints; /* By a primary that was halted. */
+    uint64_t restored_primaries_replaced, restored_primaries_kept;
 };
 
 /* --- Clients. */
@@ -419,6 +423,7 @@ struct world {
         settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
     uint64_t lenient_rule_number; /* The last one given out while the policy allowed local standbys. */
     struct restore restore;
+    bool were_hosts_restored;
     uint32_t era;            /* Of the files that the record stands for, */
     uint32_t era_epoch;      /* and since when. */
     bool lacks_copy;         /* A restore that is not in the record has replaced a server's files. */
@@ -763,6 +768,14 @@ bool agent_talk(struct world *world, unsigned by, unsigned at);
 bool agent_begin_stop(struct world *world, unsigned at);
 /* The host boots, or the stop is called off. */
 bool agent_end_stop(struct world *world, unsigned at);
+
+/* --- held.c */
+void held_start(const struct world *world, struct server *server);
+bool held_has_any(const struct server *server);
+bool held_keeps_out(const struct server *upstream, unsigned standby);
+/* The agent of @at compares those standbys that are @answering, one bit for each. */
+bool held_compare(struct world *world, unsigned at, unsigned answering);
+void held_restore_hosts(struct world *world);
 
 /* --- hosts.c */
 void hosts_init(struct world *world);

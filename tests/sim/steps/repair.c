@@ -101,6 +101,9 @@ int step_rejoin(struct world *world, struct run *run, struct server *server)
             !record_is_taken_over(run->record, upstream->loaded.stamp_epoch)) {
             return command_fail(ERR_REFUSED, "its upstream is not the primary of this epoch");
         }
+        if (held_keeps_out(upstream, run->server)) {
+            upstream->holds[run->server] = SLOT_OPEN;
+        }
         return step_checkpoint(world, run->command.upstream);
     case 1:
         return command_is_on_host(world, run->server, run)

@@ -106,6 +106,7 @@ int step_follow(struct world *world, struct run *run, struct server *server)
             server->senders[i].pid = server->senders[i].has_slot ? 0 : server->senders[i].pid;
         }
         server->slots = server->used_slots = server->cascade_slots = 0;
+        (void)memset(server->holds, 0, sizeof server->holds);
         if (postgres_receives(server, run->command.upstream) &&
             server->disk.file.upstream == run->command.upstream && server->disk.file.name.server != NOWHERE &&
             server->disk.file.name.epoch == run->command.epoch && server->disk.file.has_slot == needs_slot) {
@@ -141,6 +142,13 @@ int step_follow(struct world *world, struct run *run, struct server *server)
         relieve_rewind(world, run);
         return GO_ON;
     case 7:
+        if (held_keeps_out(upstream, run->server)) { /* R18 */
+            const enum slot_state state = upstream->holds[run->server];
+            command_result.needs_clone = state == SLOT_DIVERGED;
+            return state == SLOT_AHEAD      ? command_fail(ERR_DAMAGED, "its primary has lost WAL")
+                   : state == SLOT_DIVERGED ? step_refuse_diverged(server, "its primary has other WAL")
+                                            : LOOK_AGAIN;
+        }
         if (needs_slot) {
             postgres_admit(upstream, run->server, run->command.epoch);
         }
