@@ -8,7 +8,7 @@ import math
 import re
 import time
 
-from jepsen import ROOT, heavy, installed, report
+from jepsen import ROOT, cancels, heavy, installed, report
 from jepsen.cdc import CdcWorld
 from jepsen.faults import FAULTS
 from jepsen.run import Plan, run
@@ -39,13 +39,15 @@ CAMPAIGNS = {
     # S1 and S2 move the primary to the other site, so each hits both.
     "sites": Plan(kinds=["S1", "S3", "S1", "S4", "S2", "S2", "S5", "S6", "S8", "S7"], each_s=5, failovers=5, world=SiteWorld),
     "installed": Plan(kinds=list(outages.EVENTS), runner=installed.run),
+    "cancels": Plan(kinds=cancels.EVENTS, cluster={"has_library": True}, runner=cancels.run),
     "heavy": Plan(kinds=list(heavy.HeavyNemesis.events), cluster={"has_backups": True}, runner=heavy.run),
     "heavy-no-backups": Plan(kinds=list(heavy.HeavyNemesis.events), cluster={"has_backups": False}, runner=heavy.run),
-    # The same harness has to find the loss in a cluster that waits for nobody, on servers that do not sync, and where the
-    # standby beside the primary is enough for a commit.
+    # The same harness has to find the loss in a cluster that waits for nobody, on servers that do not sync, where the
+    # standby beside the primary is enough for a commit, and where a commit's wait can be cancelled.
     "positive": Plan(15, kinds=["F1"], cluster={"durability": {"acks": 0}}, is_control=True),
     "unsynced": Plan(15, kinds=["D1d"], patience_s=10, cluster={"fsync": "off"}, is_control=True),
     "one-site": Plan(kinds=["S1"], cluster={"commit_site": "any"}, world=SiteWorld, is_control=True),
+    "cancellable": Plan(kinds=["cut"], cluster={"has_library": False}, runner=cancels.run, is_control=True),
 }
 
 

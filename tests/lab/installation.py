@@ -201,7 +201,7 @@ class Installation:
     def others(self, machine):
         return [other for other in self.machines if other is not machine]
 
-    def client(self, pooler=None, first=None, reads=False, host=None, direct=False):
+    def client(self, pooler=None, first=None, reads=False, host=None, direct=False, kind=Client):
         """A Client with a documented connection string, which has had its first acknowledgement. It takes the pooled
         route, unless it is @direct or there are no poolers. It can be pinned to the @pooler of one machine, or have the
         machine @first at the head of its list. With @reads it prefers standbys. It runs on @host, or in no site."""
@@ -211,7 +211,7 @@ class Installation:
             dsn, machines = self.pooled_dsn + " dbname=app_ro" * reads, self.poolers
         if pooler or first:
             dsn = with_hosts(dsn, [pooler] if pooler else [first, *(each for each in machines if each is not first)])
-        client = Client(host or self.application, dsn, reads=reads)
+        client = kind(host or self.application, dsn, reads=reads)
         if not reads:
             self._writers.append(client)
         client.wait_write()
@@ -358,6 +358,20 @@ class Installation:
         machine.shut_down()
         yield
         self._boot(machine)
+
+    def back_up_disk(self, machine, directory):
+        """As a hypervisor does. All hosts stand still meanwhile, so that nothing fails over."""
+        groups = [each.cgroup for each in self.machines]
+        for group in groups:
+            (group / "cgroup.freeze").write_text("1")
+        wait_for(lambda: all("frozen 1" in (group / "cgroup.events").read_text() for group in groups), "frozen hosts")
+        machine.save(directory)
+        for group in groups:
+            (group / "cgroup.freeze").write_text("0")
+
+    def boot(self, *machines):
+        for machine in machines:
+            self._boot(machine)
 
     def _boot(self, machine):
         self.lab.heal(machine.host, [host for host in self.lab.hosts.values() if host is not machine.host])

@@ -186,6 +186,12 @@ class Machine(Queries):
         self._added_mounts = {}
         self._make_disk()
 
+    def restore(self, directory):
+        """It loses its power, and gets the disk that save() has written."""
+        self.power_off()
+        subprocess.run(["umount", "--lazy", self._place], check=True)
+        self._make_disk(directory)
+
     def mount(self, source, path):
         """From now on it has the directory @source of this machine at @path, also after a reboot."""
         if self._added_mounts.get(path) != source:
