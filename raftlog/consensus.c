@@ -32,6 +32,7 @@ struct consensus {
     struct consensus_options options;
     uint32_t id;
     bool stopped, applying, installing, low_space, keeps;
+    bool has_had_leader; /* Since its start. */
 
     struct history history;
     struct snapshot offered; /* In the message that is being looked at. */
@@ -294,6 +295,7 @@ static void send_without_delay(struct consensus *c, uint64_t after, unsigned n)
 static void begin_to_lead(struct consensus *c)
 {
     c->led_term = raft_current_term(&c->raft);
+    c->has_had_leader = true;
     const struct history_entry *last = history_get(&c->history, history_last(&c->history));
     if (last == NULL || last->term != c->led_term) {
         uint64_t index, term;
@@ -507,6 +509,23 @@ static void prompt_successor(struct consensus *c, uint32_t id)
     }
 }
 
+/* R18: all members may have returned from backups of different ages, and one of them have entries of a term that the
+ * others are about to begin again. Raft would take those for the same entries. So the first leader after a start skips
+ * many terms. A member may raise its term at any time; after a pre-vote, that deposes no leader. Returns by how much. */
+static uint64_t skip_terms(struct consensus *c, uint64_t granted_term)
+{
+    enum { SKIPPED_TERMS = 1000 };
+    const uint64_t term = raft_current_term(&c->raft), skipped = SKIPPED_TERMS + c->options.seed % SKIPPED_TERMS;
+    if (c->has_had_leader || term <= 1 || granted_term != term + 1) {
+        return 0;
+    }
+    c->has_had_leader = true;
+    c->raft.current_term += skipped;
+    c->raft.voted_for = 0;
+    c->stopped = !c->host.vote(c->host.data, &(struct vote){.id = c->id, .term = term + skipped});
+    return skipped;
+}
+
 int consensus_receive(struct consensus *c, uint32_t from, const void *bytes, size_t length)
 {
     struct message in;
@@ -535,6 +554,7 @@ int consensus_receive(struct consensus *c, uint32_t from, const void *bytes, siz
         if (raft_state(&c->raft) != RAFT_CANDIDATE) {
             return ERR_OK; /* libraft would look at a candidate's fields all the same. */
         }
+        in.term += pre_vote && (in.flags & MESSAGE_GRANTED) != 0 ? skip_terms(c, in.term) : 0;
         m.type = RAFT_REQUEST_VOTE_RESULT;
         m.request_vote_result =
             (struct raft_request_vote_result){.version = 2,
@@ -551,6 +571,7 @@ int consensus_receive(struct consensus *c, uint32_t from, const void *bytes, siz
         if (in.type == MESSAGE_APPEND && went_back(c, &in)) {
             return ERR_OK;
         }
+        c->has_had_leader = true;
         m.type = in.type == MESSAGE_APPEND ? RAFT_APPEND_ENTRIES : RAFT_INSTALL_SNAPSHOT;
         return in.type == MESSAGE_APPEND ? receive_append(c, &m, &in) : receive_snapshot(c, &m, &in);
     case MESSAGE_APPEND_RESULT:

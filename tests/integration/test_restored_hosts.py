@@ -62,12 +62,16 @@ def test_a_primary_that_was_backed_up_first_acknowledges_nothing_and_is_replaced
     db1, _, db3 = site.machines
     directory = back_up(site, site.machines)
     for machine in site.machines:
+        machine.run(f"pgregent controller transfer {machine.name}", expect=None)
+    last_term = db1.status()["term"]
+    for machine in site.machines:
         machine.restore(directory)
     clients = start_clients(site)
     site.boot(*site.machines)
     wait_for(lambda: db3.status()["primary"] == "db3", "a failover", 60, every=0.5)
     assert check_data(site, clients) is db3
     assert all(each.server != db1.address for client in clients for each in client.operations() if each.kind == "ok")
+    assert db3.status()["term"] > last_term  # No backup can have other entries of the same term.
     shown = db3.run(*blocks("vm-backups.md", "Check the result"))
     assert "db1 lacks WAL that db" in shown and "acknowledged commits lost: none" in shown
 
@@ -119,6 +123,9 @@ def test_a_primary_that_is_restored_alone_gets_no_standby_however_much_it_writes
 def test_after_an_ordinary_boot_without_controllers_the_standbys_stream_at_once(lab, is_primary_first):
     site = Installation(lab)
     db1, db2, db3 = site.machines
+    site.make_primary(db2)  # Its login for the standbys is then from the controllers.
+    site.make_primary(db1)
+    site.wait_healthy(can_fail_over=True)
     for machine in site.machines:
         machine.run("systemctl disable --now pgregentd")
     db1.sql("SELECT pg_switch_wal()")  # The standbys' WAL ends with padding.
@@ -135,6 +142,7 @@ def test_after_an_ordinary_boot_without_controllers_the_standbys_stream_at_once(
     assert db1.sql(SLOTS) == [("pgregent__held_db3 pgregent_db2",)]
     site.boot(db3)
     wait_for(lambda: db1.sql(SLOTS) == [("pgregent_db2 pgregent_db3",)], "db3 is admitted", every=0.2)
+    assert "slots.uncompared" not in db1.run("journalctl -u pgregent-agent")
 
 
 @pytest.mark.on_request
@@ -144,7 +152,8 @@ def test_the_leader_admits_the_standbys_if_the_primarys_agent_hangs(lab):
     spec = {**yaml.safe_load(db1.run("pgregent spec")), "failover": {"mode": "manual"}}
     db1.run("cat >/root/main.yaml; pgregent apply -f /root/main.yaml", typed=yaml.safe_dump(spec))
     db1.run(f"pgregent pause --reason test; systemctl stop {db1.unit};"
-            f"systemctl kill --kill-whom=main --signal=STOP pgregent-agent; systemctl start {db1.unit}; pgregent resume")
+            f"systemctl kill --kill-whom=main --signal=STOP pgregent-agent; systemctl start {db1.unit};"
+            "pgregent resume")
     assert "_held_" in db1.sql(SLOTS)[0][0]
     wait_for(lambda: db1.sql(SLOTS) == [("pgregent_db2 pgregent_db3",)], "the leader opens the slots", 90, every=0.5)
     db1.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
