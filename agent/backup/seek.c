@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "agent/repository/listing.h"
+#include "agent/wal/crc32c.h"
 #include "agent/wal/wal.h"
 #include "base/memory.h"
 

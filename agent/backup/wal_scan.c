@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "agent/wal/crc32c.h"
+
 /* From access/xlog_internal.h and access/xlogrecord.h. */
 enum {
     PAGE_BYTES = 8192,
@@ -24,23 +26,6 @@ enum { XLOG_SWITCH = 0x040, RESTORE_POINT = 0x070, TABLESPACE_CREATE = 0x500 }; 
 enum { MANAGER_TRANSACTION = 1, OPERATION = 0x70, PREPARE = 0x10, ABORT_PREPARED = 0x40, PREPARED_AT = 16 };
 
 #define POSTGRES_EPOCH_US INT64_C(946684800000000)
-
-uint32_t crc32c(uint32_t crc, const void *bytes, size_t length)
-{
-    static uint32_t table[256];
-    for (uint32_t i = table[255] == 0 ? 0 : 256; i < 256; i++) {
-        uint32_t value = i;
-        for (unsigned bit = 0; bit < 8; bit++) {
-            value = value >> 1 ^ ((value & 1) != 0 ? 0x82F63B78 : 0);
-        }
-        table[i] = value;
-    }
-    crc = ~crc;
-    for (const unsigned char *at = bytes; length > 0; length--) {
-        crc = crc >> 8 ^ table[(crc ^ *at++) & 0xFF];
-    }
-    return ~crc;
-}
 
 static uint32_t read32(const unsigned char *at)
 {

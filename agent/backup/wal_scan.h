@@ -47,7 +47,4 @@ uint32_t wal_record_unplace(const struct wal_record *record, char ret_location[W
 /* Identifies the record at @lsn by its first bytes, which have its CRC. Never 0. */
 uint32_t wal_scan_fingerprint(const unsigned char *segment, uint64_t segment_bytes, uint64_t lsn);
 
-/* PostgreSQL's CRC-32C of the bytes that gave @crc, and these. It begins with 0. */
-uint32_t crc32c(uint32_t crc, const void *bytes, size_t length);
-
 #endif

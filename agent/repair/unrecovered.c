@@ -4,31 +4,24 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/wal/crc32c.h"
+
 /* In ControlFileData of PostgreSQL 14 to 18. */
 enum { CHECKPOINT_OFFSET = 32, REDO_OFFSET = 40, TIMELINE_OFFSET = 48, MIN_RECOVERY_POINT_OFFSET = 136 };
 enum { LAST_KNOWN_VERSION = 18 };
 
-static uint32_t add_to_crc32c(uint32_t crc, unsigned char byte)
-{
-    crc ^= byte;
-    for (unsigned bit = 0; bit < 8; bit++) {
-        crc = crc >> 1 ^ ((crc & 1) != 0 ? 0x82F63B78 : 0);
-    }
-    return crc;
-}
-
 /* The checksum follows the data, whose length depends on the version. False: the original has no valid one. */
 static bool seal(struct unrecovered *control)
 {
-    uint32_t original = UINT32_MAX, changed = UINT32_MAX;
+    uint32_t original = 0, changed = 0;
     for (size_t at = 0; at + sizeof original <= CONTROL_FILE_BYTES; at++) {
         if (at > MIN_RECOVERY_POINT_OFFSET && at % sizeof original == 0 &&
-            memcmp(control->original + at, &(uint32_t){~original}, sizeof original) == 0) {
-            (void)memcpy(control->changed + at, &(uint32_t){~changed}, sizeof changed);
+            memcmp(control->original + at, &original, sizeof original) == 0) {
+            (void)memcpy(control->changed + at, &changed, sizeof changed);
             return true;
         }
-        original = add_to_crc32c(original, control->original[at]);
-        changed = add_to_crc32c(changed, control->changed[at]);
+        original = crc32c(original, control->original + at, 1);
+        changed = crc32c(changed, control->changed + at, 1);
     }
     return false;
 }

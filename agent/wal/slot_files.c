@@ -6,10 +6,10 @@
 #include <sys/stat.h>
 #include <uv.h>
 
-#include "agent/backup/wal_scan.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
 #include "agent/routing/memory.h"
+#include "agent/wal/crc32c.h"
 #include "base/container.h"
 #include "cluster/passwords.h"
 

@@ -27,7 +27,7 @@ LAYERS = [
     "agent/data agent/discarded",
     "agent/configure",
     "agent/repair",
-    "agent/pooler agent/backup",
+    "agent/pooler agent/backup agent/nocancel",
     "agent/process cli/setup cli/backup controller/service/config controller/act/action"
     " controller/core/format1",
     "controller/act/steps",

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "agent/backup/wal_scan.h"
+#include "agent/wal/crc32c.h"
 #include "cluster/promotion.h"
 
 enum { PAGE = 8192, SEGMENT = 4 * PAGE, SEGMENTS = 6, RECORDS_MAX = 4000, LONGEST = 2 * SEGMENT };
