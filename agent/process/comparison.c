@@ -92,7 +92,7 @@ static void give_up(struct standby *standby, const struct error *err)
     standby->is_busy = false;
     standby->answered_ms = 0;
     if (err->code == ERR_INVALID || starts_with(err->sqlstate, "28") || starts_with(err->sqlstate, "3D") ||
-        starts_with(err->sqlstate, "42")) {
+        starts_with(err->sqlstate, "42") || (err->code == ERR_REJECTED && *err->sqlstate == '\0')) {
         log_warning("slots.uncompared",
                     "node=%s reason_code=login_refused message=\"%s\" hint=\"Run pgregent check.\" "
                     "msg=\"admitting %s without comparing its WAL\"",
