@@ -21,7 +21,8 @@ from lab import postgres  # noqa: E402
 from lab.controllers import BUILD  # noqa: E402
 from lab.hosts import Lab  # noqa: E402
 
-WORKLOADS = {"TPC-B-like": [], "select only": ["--select-only"], "a new connection each": ["--connect"]}
+WORKLOADS: dict[str, list[str]] = {"TPC-B-like": [], "select only": ["--select-only"],
+                                   "a new connection each": ["--connect"]}
 
 
 def run_pgbench(server: postgres.Postgres, library: str, *options: str) -> str:

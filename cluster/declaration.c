@@ -8,6 +8,7 @@
 
 #include "base/file.h"
 #include "base/memory.h"
+#include "cluster/nocancel.h"
 #include "cluster/spec.h"
 
 #define LETTERS "abcdefghijklmnopqrstuvwxyz_"
@@ -60,6 +61,7 @@ static const struct reserved {
     {"hot_standby", ON, "The controllers could not log in to a standby.", NULL},
     {"wal_log_hints", ON, "Without data checksums, a former primary could not be rewound.", NULL},
     {"allow_alter_system", ON, "A failover needs ALTER SYSTEM.", NULL},
+    {NOCANCEL_ENABLED, ON " " OFF, "It is on or off.", NULL},
     {"ssl", ON, "The controllers and the standbys could not log in over TLS.", NULL},
 };
 

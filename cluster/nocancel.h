@@ -25,7 +25,8 @@ enum { NOCANCEL_MAJOR_FIRST = 13, NOCANCEL_MAJOR_LAST = 18 };
 #define IS_PRELOAD_SQL      "lower(name) = 'session_preload_libraries'"
 #define NOCANCEL_LOADED_SQL "(" LAST_SETTING_SQL("setting", IS_PRELOAD_SQL) " ~ '" NOCANCEL_NAME "') IS true"
 #define NOCANCEL_ENABLED_SQL                                                                                 \
-    "(" LAST_SETTING_SQL("setting", "lower(name) = '" NOCANCEL_ENABLED "'") " ~* '^(on|true|yes|1)$') IS true"
+    "(" LAST_SETTING_SQL("setting",                                                                          \
+                         "lower(name) = '" NOCANCEL_ENABLED "'") " !~* '^(off?|f.*|no?|0|)$') IS true"
 #define NOCANCEL_SINCE_SQL                                                                                   \
     "to_timestamp(" LAST_SETTING_SQL("setting", "name = '" NOCANCEL_SINCE                                    \
                                                 "' AND setting ~ '^[0-9]{1,11}[.][0-9]+$'") "::float8)"

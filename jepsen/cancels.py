@@ -14,6 +14,7 @@ from lab.outages import Event
 from lab.waits import wait_for
 
 CLIENTS = 3  # On each route.
+LACKS_LIBRARY = "SELECT (current_setting('session_preload_libraries') = '')::int"
 EVENTS = ["cut", "cut", "lossy", "last-cut", "power", "postmaster", "switchover"]
 
 
@@ -29,8 +30,7 @@ class CancellingNemesis(installed.Nemesis):
         if not plan.cluster["has_library"]:
             site.machines[0].run("pgregent config set pgregent_nocancel.enabled=off")
             for machine in site.machines:
-                wait_for(functools.partial(machine.value, "SELECT (current_setting('session_preload_libraries') = '')::int"),
-                         f"{machine.name} has no library")
+                wait_for(functools.partial(machine.value, LACKS_LIBRARY), f"{machine.name} has no library")
         return contextlib.nullcontext(site)
 
     def aim(self, _event: Event, primary: Machine) -> Machine:

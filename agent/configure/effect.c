@@ -10,6 +10,7 @@
 #include "base/json_stream.h"
 #include "base/pg_blocking.h"
 #include "cluster/declaration.h"
+#include "cluster/nocancel.h"
 
 enum { PRIMARY_MS = 2000 };
 
@@ -58,6 +59,13 @@ static const char *look_up(const PGresult *settings, const char *name, enum colu
         }
     }
     return "";
+}
+
+/* The agent adds its own library to whatever session_preload_libraries becomes. */
+static const char *skip_own_library(const char *value)
+{
+    const char *own = value != NULL ? strstr(value, "/" NOCANCEL_LIBRARY "\"") : NULL;
+    return own == NULL ? value : strchr(own, '"') + strspn(strchr(own, '"'), "\", ");
 }
 
 static json_t *show(const char *value, const char *unit)
@@ -115,7 +123,8 @@ json_t *effect_list_changes(struct job *job, json_t *names, const char *const *o
                                                        strcmp(look_up(settings, name, AUTOMATIC), to) == 0);
         if (!is_same) {
             (void)json_array_append_new(changes, json_pack("{s:s, s:o, s:o, s:b}", "name", name, "from",
-                                                           show(from, unit), "to", show(to, unit), "restart",
+                                                           show(skip_own_library(from), unit), "to",
+                                                           show(skip_own_library(to), unit), "restart",
                                                            needs_restart));
         }
     }

@@ -67,11 +67,14 @@ uint64_t divergence_find(struct job *job, struct primary *primary, const struct 
         const uint64_t end = wal_find_end(job, &tail->wal, place(&search, last));
         first = first < end ? first : end != 0 ? 0 : find_difference(&search, last -= page);
     }
-    for (uint64_t low = 0, high = last / page; first != 0 && low + 1 < high;) {
+    if (first == 0) {
+        return 0;
+    }
+    for (uint64_t low = 0, high = last / page; low + 1 < high;) {
         const uint64_t middle = low + (high - low) / 2, found = find_difference(&search, middle * page);
         *(found != 0 ? &high : &low) = middle;
         first = found != 0 ? found : first;
     }
     /* Two records differ in their headers, which have their checksums. */
-    return first != 0 ? (first - RECORD_HEADER_SIZE + ALIGNMENT) / ALIGNMENT * ALIGNMENT : 0;
+    return (first - RECORD_HEADER_SIZE + ALIGNMENT) / ALIGNMENT * ALIGNMENT;
 }

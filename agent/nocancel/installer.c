@@ -9,6 +9,7 @@
 
 #include "agent/asker.h"
 #include "agent/declared.h"
+#include "agent/health/health.h"
 #include "agent/lock.h"
 #include "agent/settings.h"
 #include "base/block.h"
@@ -33,7 +34,7 @@ enum column { IS_VALID, IS_ENABLED, CONFIG_FILE, OTHER_LIBRARIES, IS_LAST, MAJOR
 static struct {
     const struct agent_config *config;
     struct asker asker;
-    bool is_busy;
+    bool is_busy, has_looked;
     char mark[128]; /* What the last round has seen of the server and the copy. */
     uint64_t retry_ms;
     /* Of a round: */
@@ -188,6 +189,7 @@ static void try_library(void)
 
 static void on_settings(const PGresult *result, const struct error *err)
 {
+    installer.has_looked |= err == NULL || err->code != ERR_NOT_LISTENING;
     if (err != NULL || *PQgetvalue(result, 0, IS_VALID) != 't') {
         finish(result, &(struct error){.code = ERR_INVALID});
         return;
@@ -208,17 +210,23 @@ static void on_settings(const PGresult *result, const struct error *err)
     }
 }
 
-void nocancel_tick(const struct agent *agent, const struct sample *local)
+void nocancel_tick(const struct agent *agent)
 {
+    const struct sample *local = &health_routing()->local;
     struct stat copy = {0};
     installer.config = &agent->config;
-    if (installer.is_busy || !(local->wants_nocancel || path_exists(STATE_PATH(NOCANCEL_FILE)))) {
+    const bool is_in_use = path_exists(STATE_PATH(NOCANCEL_FILE));
+    if (is_in_use && !health_is_watching()) {
+        health_take_sample();
+    }
+    /* An agent that takes no samples looks once. */
+    if (installer.is_busy ||
+        !(is_in_use || local->wants_nocancel || !(health_is_watching() || installer.has_looked))) {
         return;
     }
     (void)stat(STATE_PATH(NOCANCEL_LIBRARY), &copy);
-    const char *mark =
-        TEXT("%" PRIu64 " %d %lld.%ld", local->reloaded_us, path_exists(STATE_PATH(NOCANCEL_FILE)),
-             (long long)copy.st_ctim.tv_sec, copy.st_ctim.tv_nsec);
+    const char *mark = TEXT("%" PRIu64 " %d %lld.%ld", local->reloaded_us, is_in_use,
+                            (long long)copy.st_ctim.tv_sec, copy.st_ctim.tv_nsec);
     const bool is_due = strcmp(mark, installer.mark) != 0 ||
                         (installer.retry_ms != 0 && clock_now_ms() >= installer.retry_ms);
     /* A worker may be changing postgresql.conf. */

@@ -7,9 +7,8 @@
 #define NOCANCEL_INSTALLER_H
 
 #include "agent/agent.h"
-#include "agent/routing/evidence.h"
 
 /* Every second. */
-void nocancel_tick(const struct agent *agent, const struct sample *local);
+void nocancel_tick(const struct agent *agent);
 
 #endif

@@ -29,7 +29,7 @@ static void on_tick(uv_timer_t *timer)
     pools_tick(agent);
     own_database_tick(agent);
     own_roles_tick(agent);
-    nocancel_tick(agent, &health_routing()->local);
+    nocancel_tick(agent);
     subscriptions_tick(agent);
     passwords_tick(agent);
     old_lookup_tick(agent);

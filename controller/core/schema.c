@@ -224,8 +224,8 @@ static const struct field recovery_fields[] = {
     FIELD_BOOL(struct recovery, is_unattended, .since = 3),
     FIELD_BOOL(struct recovery, skips_checkpoint, .since = 3),
     FIELD_U64(struct recovery, down_ms, .since = 4),
-    FIELD_ENUM(struct recovery, doubt, doubt_names, .since = 5),
     FIELD_BOOL(struct recovery, restores, .since = 4),
+    FIELD_ENUM(struct recovery, doubt, doubt_names, .since = 5),
     FIELD_END,
 };
 const struct schema recovery_schema = SCHEMA("recovery", struct recovery, recovery_fields);

@@ -207,7 +207,7 @@ static bool plan_files(struct leave *leave)
     const char *target = path_find_free(LEFT_DIR);
     plan_add(setup,
              "Move " ETC_DIR " to %s, and what is in " CONTROLLER_HOME " and " AGENT_HOME
-             " to a directory \"left\" in each.",
+             " to a directory \"left\" in each, except for files that PostgreSQL still uses.",
              target);
     if (leave->outcome != OUTCOME_ALONE && path_exists(CA_DIR "/ca.key")) {
         plan_warn(setup, PROBLEM(.code = "ca_leaves", .message = "This host has the CA.",

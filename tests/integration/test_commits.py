@@ -16,10 +16,12 @@ PACKAGED = "/usr/lib/pgregent/pgregent_nocancel.so"
 
 
 def wait_libraries(machines, *names):
+    def has_them(machine):
+        value = machine.value("SELECT '=' || current_setting('session_preload_libraries')")
+        return tuple(re.findall(r'(\w+)(?:\.so")?(?:,|$)', value)) == names
+
     for machine in machines:
-        wait_for(functools.partial(lambda each: re.findall(r"(\w+)(?:\.so\")?(?:,|$)", each.sql(
-            "SELECT '=' || current_setting('session_preload_libraries')")[0][0]) == list(names), machine),
-                 f"{machine.name} preloads {names}", every=0.2)
+        wait_for(functools.partial(has_them, machine), f"{machine.name} preloads {names}", every=0.2)
 
 
 def lost_in_last_failover(machine):
@@ -56,6 +58,7 @@ def test_without_the_library_check_and_history_tell_the_risk_and_one_command_end
     site = Installation(lab)
     db1, db2, _ = site.machines
     assert "nocancel" not in db1.run("pgregent check")
+    assert "on or off" in db1.run("pgregent config set pgregent_nocancel.enabled=maybe 2>&1", expect=None)
     db1.run("pgregent config set pgregent_nocancel.enabled=off session_preload_libraries=auto_explain")
     wait_libraries(site.machines, "auto_explain")
     assert "pgregent_nocancel is off" in db1.run("pgregent check", expect=None)
@@ -74,7 +77,8 @@ def test_without_the_library_check_and_history_tell_the_risk_and_one_command_end
     wait_for(lambda: " 1 session(s) began before" in db1.run("pgregent check", expect=None),
              "PgBouncer has renewed its connections", every=0.5)
     older.close()
-    assert not re.search("nocancel|session_preload", db1.run("pgregent check; pgregent status; pgregent config diff || true"))
+    shown = db1.run("pgregent check; pgregent status; pgregent config diff", expect=None)
+    assert not re.search("nocancel|session_preload", shown)
 
 
 @pytest.mark.on_request
@@ -85,7 +89,7 @@ def test_a_missing_or_unfitting_library_keeps_no_client_out_and_weakens_no_fence
     wait_for(db1.path(COPY).exists, "the agent copies it again")
     db1.run(f"echo junk >{PACKAGED}; systemctl restart pgregent-agent")
     db2.run(f"mv {PACKAGED} /root; echo junk >{PACKAGED}; rm {COPY}")
-    db3.run(f"systemctl stop pgregent-agent; rm /var/lib/pgregent-agent/pgregent_nocancel.*; systemctl restart {db3.unit}")
+    db3.run(f"systemctl stop pgregent-agent; rm {COPY.removesuffix('so')}*; systemctl restart {db3.unit}")
     wait_libraries([db1], "pgregent_nocancel")
     wait_libraries([db2, db3])
     for machine in site.machines:

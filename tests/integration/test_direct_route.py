@@ -3,7 +3,6 @@ cut."""
 import concurrent.futures
 import contextlib
 import json
-import re
 import threading
 
 import psycopg2

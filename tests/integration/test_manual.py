@@ -103,6 +103,7 @@ class Site:
         postgres.give(self.host.directory / "agent")
         self.write("agent.yaml", yaml.safe_dump(config))
         program = shutil.copy(BUILD / "agent/pgregent-agent", self.host.directory)  # The checkout may be closed to it.
+        shutil.copy(BUILD / "agent/pgregent_nocancel.so", self.host.directory)
         self.host.start([program, "--config", self.host.directory / "agent.yaml"], log="agent", user=postgres.USER)
 
     def start_controller(self, ssh, tls):
@@ -149,6 +150,8 @@ def test_manual_leads_to_a_cluster_that_survives_a_host(lab, way):
         site.write(".pgpass", echoed("/var/lib/postgresql/.pgpass"))
         site.start_primary() if site is db1 else site.start_standby()
         site.start_pooler()
+        if ssh:  # As docs/reference/commits.md has it for nodes without an agent.
+            site.server.preload(BUILD / "agent/pgregent_nocancel.so")
 
     tls = lab.directory / "tls"
     you = lab.host("you", "10.0.0.10")

@@ -2,7 +2,6 @@
 import concurrent.futures
 import contextlib
 import pathlib
-import shutil
 
 import psycopg2
 import pytest
@@ -23,9 +22,8 @@ def fixture_server():
     """Its commits wait for a standby that does not exist."""
     with Lab() as lab:
         server, = postgres.cluster(lab, count=1, synchronous=False)
-        library = shutil.copy(BUILD / "agent/pgregent_nocancel.so", lab.directory)
         server.sql(f"CREATE TABLE orders (id int UNIQUE DEFERRABLE INITIALLY DEFERRED); {PROCEDURE}")
-        server.configure(session_preload_libraries=str(library))
+        server.preload(BUILD / "agent/pgregent_nocancel.so")
         yield server
 
 
@@ -49,7 +47,8 @@ def waiting_for(event, server, *statements):
             wait_for(lambda: wait_event(server, connection) == event, f"the session waits for {event}")
             yield connection, outcome
         finally:
-            server.sql(f"SELECT pg_terminate_backend({connection.info.backend_pid})" if not connection.closed else "SELECT")
+            if not connection.closed:
+                server.sql(f"SELECT pg_terminate_backend({connection.info.backend_pid})")
 
 
 def wait_event(server, connection):
@@ -113,7 +112,8 @@ def test_statement_timeout_does_not_end_the_wait_of_a_procedure(server):
 @pytest.mark.parametrize("event, statements", [
     ("PgSleep", ["SELECT pg_sleep(60)"]),
     ("PgSleep", ["BEGIN", "INSERT INTO orders VALUES (1)", "SELECT pg_sleep(60)"]),
-    ("transactionid", ["BEGIN", "INSERT INTO orders VALUES (7)", "COMMIT"])], ids=["query", "transaction", "constraint"])
+    ("transactionid", ["BEGIN", "INSERT INTO orders VALUES (7)", "COMMIT"])],
+    ids=["query", "transaction", "constraint"])
 def test_everything_else_is_cancelled(server, event, statements):
     with waiting_for(event, server, *statements) as (connection, outcome):
         connection.cancel()

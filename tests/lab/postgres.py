@@ -245,6 +245,12 @@ class Postgres:
         self.sql("SELECT pg_reload_conf()")
         wait_for(lambda: self.value("SELECT pg_conf_load_time()") > before, f"{self.name} reads its configuration")
 
+    def preload(self, library):
+        """A copy of that file, by a line of postgresql.conf."""
+        with open(self.data / "postgresql.conf", "a", encoding="utf-8") as file:
+            file.write(f"session_preload_libraries = '{shutil.copy(library, self.host.directory)}'\n")
+        self.configure()
+
     def dsn(self, user="app", dbname="app", **options):
         """How a client on another host gets here."""
         return dsn(self.address, self.port, user, dbname, **options)

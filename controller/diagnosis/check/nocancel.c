@@ -3,7 +3,8 @@
 
 #include "controller/diagnosis/check/inspection.h"
 
-#define RISK "a cancel request makes a waiting commit succeed, and a failover can lose it"
+#define PACKAGED "/usr/lib/pgregent/" NOCANCEL_LIBRARY
+#define RISK     "a cancel request makes a waiting commit succeed, and a failover can lose it"
 
 // clang-format off
 static const char question[] =
@@ -58,14 +59,18 @@ static void judge(struct action *action, bool is_primary)
         finding_set_fix(warn(action, EFFECT_SHOWN, NOCANCEL_NAME " cannot be loaded"),
                         "The agent tries again every 10 s. Its last error: %s", failure);
     } else if (action_true(action, 0, IS_ENABLED)) {
-        finding_set_fix(warn(action, 0, NOCANCEL_NAME " is enabled, but not loaded"), "%s",
-                        action_true(action, 0, IS_ALTERED)
-                            ? "Move session_preload_libraries from postgresql.auto.conf to postgresql.conf."
-                            : "See the log of the node's agent, which loads it.");
+        finding_set_fix(
+            warn(action, action_true(action, 0, IS_ALTERED) ? EFFECT_SHOWN : 0,
+                 NOCANCEL_NAME " is enabled, but not loaded"),
+            "%s",
+            action_true(action, 0, IS_ALTERED)
+                ? "Move session_preload_libraries from postgresql.auto.conf to postgresql.conf."
+                : "See the log of the node's agent, or restart it. Without an agent, add " PACKAGED
+                  " to session_preload_libraries.");
     } else if (is_primary) {
         finding_set_fix(warn(action, 0, NOCANCEL_NAME " is off"),
-                        "Run \"pgregent config set " NOCANCEL_ENABLED "=on\". Without hosts from init, add "
-                        "/usr/lib/pgregent/" NOCANCEL_LIBRARY " to session_preload_libraries on each node.");
+                        "Run \"pgregent config set " NOCANCEL_ENABLED
+                        "=on\". On nodes without an agent, add " PACKAGED " to session_preload_libraries.");
     }
 }
 

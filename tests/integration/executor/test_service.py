@@ -5,6 +5,7 @@ import psycopg2
 import pytest
 
 from lab import postgres
+from lab.controllers import BUILD
 from lab.hosts import Lab, wait_for
 from leader import PG1, PG2, PG3, Leader, rule
 
@@ -25,7 +26,10 @@ esac
 def fixture_servers():
     """Each test leaves them as it found them."""
     with Lab() as lab:
-        yield postgres.cluster(lab)
+        servers = postgres.cluster(lab)
+        for server in servers:
+            server.preload(BUILD / "agent/pgregent_nocancel.so")
+        yield servers
 
 
 @pytest.fixture(name="leader")
