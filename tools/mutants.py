@@ -229,7 +229,8 @@ MUTANTS = [
     Mutant("r17-no-quarantine", "a restore quarantines no node", model="R17_QUARANTINE",
            simulator=True, kept=True, run="build/mutants/tests/unit/test_core_restore"),
     Mutant("r18-not-held", "the slots stay open when a primary starts", simulator=True),
-    Mutant("r18-late-forgotten", "another start forgets that the primary has admitted a standby", simulator=True),
+    Mutant("r18-late-forgotten", "another start forgets that the primary has admitted a standby",
+           run="build/mutants/tests/unit/agent/test_agent_held_slots"),
     Mutant("r18-served-primary-replaced", "a primary that has admitted a standby is replaced", simulator=True),
     Mutant("r18-ahead-admits-others", "other standbys are admitted although one is ahead", simulator=True),
     Mutant("r18-positions-decide", "the leader replaces a primary for a late standby's position", simulator=True),
@@ -321,7 +322,7 @@ def write_table(results):
 
 def check_sources():
     """The table and the code have the same mutants, and each has somebody to find it."""
-    sources = [path for room in ("agent", "base", "controller", "raftlog", "health", "hooks", "cli", "yaml")
+    sources = [path for room in ("agent", "base", "cluster", "controller", "raftlog", "health", "hooks", "cli", "yaml")
                for path in (ROOT / room).rglob("*.[ch]") if path.name != "mutant.h"]
     in_code = {name for path in sources for name in re.findall(r'MUTANT\("([^"]+)"\)', path.read_text())}
     differ = in_code ^ {mutant.name for mutant in MUTANTS}

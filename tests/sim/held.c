@@ -153,6 +153,12 @@ void held_restore_hosts(struct world *world)
         } else if (step < starts[SERVERS_MAX] && world->truth.epoch == epoch &&
                    postgres_stop(world, primary)) {
             (void)postgres_start(world, primary);
+            for (unsigned i = 0; i < world->options.servers; i++) { /* Some standbys boot again with it. */
+                if (i != primary && random_below(&random, 2) == 0 && postgres_stop(world, i)) {
+                    world->servers[i].stopped = true;
+                    starts[i] = step + 1 + random_below(&random, RESTORED_STEPS - LATEST_START);
+                }
+            }
         }
         check_world(world);
     }

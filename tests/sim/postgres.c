@@ -322,7 +322,8 @@ bool postgres_connect(struct world *world, unsigned at)
     if (postgres_waits_for_another(upstream, server)) {
         return false;
     }
-    if (world->were_hosts_restored && postgres_timeline(upstream) == postgres_timeline(server) &&
+    if (world->were_hosts_restored && !upstream->in_recovery &&
+        postgres_timeline(upstream) == postgres_timeline(server) &&
         files_have_diverged(&server->disk, &upstream->disk)) {
         check_failed(world, "R18: pg%u streams from pg%u, which has other WAL", at + 1, server->upstream + 1);
     }

@@ -1,4 +1,4 @@
-foreach name : ['answer', 'declared', 'discard', 'files', 'guard', 'pool_lists', 'repair', 'routing',
+foreach name : ['answer', 'declared', 'discard', 'files', 'guard', 'held_slots', 'pool_lists', 'repair', 'routing',
     'pool_rules', 'pool_sizes', 'supervisor', 'throughput',
     'vip', 'waits']
   test('agent_' + name, executable('test_agent_' + name, 'test_' + name + '.c', dependencies: [agent_dep, cmocka],
