@@ -83,6 +83,9 @@ def test_migration_from_patroni_loses_no_commit(lab):
     for machine in sorted((db2, db3), key=lambda machine: machine.name not in synchronous):
         writer.wait_write(db1.address)
         print(machine.run(join, typed=f"{TOKEN.search(output)[1]}\ny\n"))
+    # The application reconnects, as the guide asks: its session may be older than pgregent_nocancel.
+    db1.sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'")
+    writer.wait_write(db1.address)
     verified = db2.run(verify)
     assert "can fail over now: yes" in verified
     check_output(*outputs("patroni.md", "6. Check the result"), verified)
