@@ -41,7 +41,8 @@
 #define REASON_FAILOVER_BLOCKED   "failover_blocked"
 #define REASON_SWITCHOVER_BLOCKED "switchover_blocked"
 /* No subject. */
-#define REASON_CLUSTER_PAUSED "cluster_paused"
+#define REASON_CLIENTS_REFUSED "clients_refused"
+#define REASON_CLUSTER_PAUSED  "cluster_paused"
 /* A node, or none if there are several. */
 #define REASON_COMMITS_UNREACHABLE "commits_unreachable"
 #define REASON_NO_CANDIDATE        "no_candidate"

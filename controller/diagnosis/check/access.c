@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/reasons.h"
 #include "controller/diagnosis/check/hba.h"
 #include "controller/diagnosis/check/inspection.h"
 #include "controller/diagnosis/check/requirements.h"
@@ -22,6 +23,14 @@ enum login_kind { AS_STANDBY, AS_CONTROLLER, AS_REWIND, LOGIN_KIND_NR };
     " JOIN (VALUES (0, %s::name), (1, current_user), (2, %s::name)) AS given (kind, rolname) USING (rolname)" \
     " UNION SELECT kind, roleid FROM pg_auth_members JOIN membership ON member = id)"                         \
     " SELECT kind, pg_get_userbyid(id) FROM membership"
+
+/* The roles that an application may have, each with those that it is in. */
+enum { CLIENT_ROLES_MAX = 50 };
+#define CLIENTS_SQL                                                                                          \
+    "WITH RECURSIVE membership (login, id) AS ((SELECT rolname, oid FROM pg_roles WHERE rolcanlogin"         \
+    " AND oid <> 10 AND NOT rolreplication AND rolname NOT LIKE 'pgregent%%' LIMIT %d)"                      \
+    " UNION SELECT login, roleid FROM pg_auth_members JOIN membership ON member = id)"                       \
+    " SELECT login, pg_get_userbyid(id) FROM membership"
 
 static bool knows_rules(const struct facts *facts)
 {
@@ -47,6 +56,42 @@ static void take_groups(const struct action *action, struct facts *facts)
             json_array_get(facts->groups, (size_t)(*action_text(action, row, 0) - '0')),
             json_string_nocheck(action_text(action, row, 1)));
     }
+}
+
+static bool has_rejects(const struct access_rules *rules)
+{
+    bool has = false;
+    for (size_t i = 0; i < rules->n; i++) {
+        has |= names_have(&rules->list[i].fields, "reject");
+    }
+    return has;
+}
+
+/* The tests of the routes log in as pgregent's probe role, which a rule can treat better or worse than the others. */
+static void judge_clients(struct action *action, const struct facts *facts)
+{
+    json_t *roles = json_object(), *groups;
+    for (int row = 0; row < PQntuples(action->answer); row++) {
+        const char *role = action_text(action, row, 0);
+        if (json_object_get(roles, role) == NULL) {
+            (void)json_object_set_new_nocheck(roles, role, json_array());
+        }
+        (void)json_array_append_new(json_object_get(roles, role),
+                                    json_string_nocheck(action_text(action, row, 1)));
+    }
+    bool bans_all = json_object_size(roles) > 0 && json_object_size(roles) < CLIENT_ROLES_MAX;
+    const char *role;
+    json_object_foreach(roles, role, groups)
+    {
+        bans_all = bans_all && hba_bans(&facts->snapshot.rules[FILE_HBA], role, groups);
+    }
+    if (bans_all) {
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = REASON_CLIENTS_REFUSED),
+                        action->command.node, "pg_hba.conf rejects every role that an application could use"),
+            "Remove the reject line or put a line for the application before it, and reload.");
+    }
+    json_decref(roles);
 }
 
 /* The server keeps its old rules, which nothing shows. */
@@ -126,7 +171,7 @@ static enum login_outcome classify(const struct error *err)
 
 void run_access(struct action *action, int step)
 {
-    enum { START, RULES, TRY, ADMITTED, REFUSED };
+    enum { START, RULES, CLIENTS, TRY, ADMITTED, REFUSED };
     struct inspection *it = action->inspection;
     struct facts *facts = &it->nodes[action->command.node];
     switch (step) {
@@ -140,6 +185,14 @@ void run_access(struct action *action, int step)
         return;
     case RULES:
         take_groups(action, facts);
+        if (!facts->in_recovery && has_rejects(&facts->snapshot.rules[FILE_HBA])) {
+            action_ask(action, action->look, CLIENTS, CLIENTS_SQL, CLIENT_ROLES_MAX);
+        } else {
+            action_go(action, TRY);
+        }
+        return;
+    case CLIENTS:
+        judge_clients(action, facts);
         action_go(action, TRY);
         return;
     case TRY:

@@ -51,3 +51,21 @@ bool hba_refuses(const struct access_rules *rules, struct hba_login login)
     return inet_pton(strchr(login.address, ':') == NULL ? AF_INET : AF_INET6, login.address, &bytes) == 1 &&
            !may_admit(rules, &login, false) && !(login.has_tls && may_admit(rules, &login, true));
 }
+
+bool hba_bans(const struct access_rules *rules, const char *role, const json_t *groups)
+{
+    bool bans = false, may_admit_some = false;
+    for (size_t i = 0; !bans && !may_admit_some && i < rules->n; i++) {
+        json_t *rule = hba_parse(rules->list[i].text);
+        const bool has_role = hba_has_role(rule, role, groups);
+        if (hba_rejects(rule)) {
+            bans = has_role && json_text_is(rule, "type", "host") && hba_lists(rule, "database", "all") &&
+                   (json_text_is(rule, "address", "all") || json_text_is(rule, "netmask", "0.0.0.0"));
+        } else {
+            may_admit_some = !json_text_is(rule, "type", "local") &&
+                             (has_role || hba_has_foreign_pattern(rule, "user_name"));
+        }
+        json_decref(rule);
+    }
+    return bans;
+}

@@ -16,4 +16,7 @@ struct hba_login {
  * name, is assumed to admit it. */
 bool hba_refuses(const struct access_rules *rules, struct hba_login login);
 
+/* Does a `reject` turn away every login of @role over TCP, whatever its address and database? */
+bool hba_bans(const struct access_rules *rules, const char *role, const json_t *groups);
+
 #endif
