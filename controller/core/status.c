@@ -331,3 +331,8 @@ uint64_t core_loss_bound(const struct core *core, uint32_t wanted, char *ret_tex
     }
     return primary == NULL ? 0 : kept;
 }
+
+uint64_t core_failover_delay_ms(const struct core *core)
+{
+    return cooldown_extra_ms(core);
+}

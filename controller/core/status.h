@@ -48,6 +48,9 @@ bool core_lacks_data(const struct core *core, uint32_t node);
 /* The primary's WAL sender for @node, if that has not replied for so long that it no longer counts as streaming. */
 const struct sender *core_silent_sender(const struct core *core, uint32_t node);
 
+/* How much longer than usual a failover may wait for the primary, because of failover.cooldown. */
+uint64_t core_failover_delay_ms(const struct core *core);
+
 /* The standby that a failover would wait for: one that it needs and cannot freeze, or else the quickest candidate, if
  * that has a backlog. NO_NODE: none. */
 uint32_t core_slowest_needed(const struct core *core);

@@ -9,7 +9,7 @@ enum { DAY_MS = 86400000, CERTIFICATE_WARNING_DAYS = 30 };
 
 static void report_no_leader(struct report *report, unsigned n_voters, unsigned n_up)
 {
-    static const char detail[] = "PostgreSQL keeps running, but nothing fails over. This is the view of one "
+    static const char detail[] = "Nothing fails over or is repaired without one. This is the view of one "
                                  "controller and may be out of date.";
     const struct raftlog_status *raft = report->input->raft;
     char down[RAFTLOG_MEMBERS_MAX * (NAME_SIZE + 2)] = "";
@@ -92,7 +92,7 @@ static void report_down(struct report *report, const struct raftlog_peer_status 
                            peer->member.peer,
                            is_quorum_bare ? " If one more controller fails, nothing can fail over." : ""),
                 .hint = PHRASE(
-                    "Start pgregentd on %s, or let the other controllers reach its port. "
+                    "Start or restart pgregentd on %s, or let the other controllers reach its port. "
                     "If it does not start, its log says what to do. If it is gone for good, run \"pgregent %s remove %s\".",
                     name, is_witness ? "node" : "controller", name)));
 }

@@ -188,6 +188,7 @@ static void judge_archive_gap(struct action *action)
 static void count_synchronous_standbys(struct action *action)
 {
     const struct record *record = &action->record;
+    const bool blocks = record->settings.on_shortage == ON_SHORTAGE_BLOCK;
     nodeset synchronous = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node_spec *spec = &record->nodes[i].spec;
@@ -198,12 +199,13 @@ static void count_synchronous_standbys(struct action *action)
         if (is_candidate(action, i) && left < record->settings.acks) {
             finding_set_fix(
                 finding_add(
-                    action, FINDING(FINDING_WARNING, 0, .code = REASON_NO_SPARE_STANDBY), NO_NODE,
+                    action, blocks ? FINDING(FINDING_WARNING, 0, .code = REASON_NO_SPARE_STANDBY) : PASSED,
+                    NO_NODE,
                     "a failover to %s would leave too few synchronous standbys%s (%u of %u), so commits would"
                     " %s until the old primary rejoins",
                     name_of(action, i), settings_elsewhere(&record->settings), left, record->settings.acks,
-                    record->settings.on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
-                "Add a standby, or review durability.acks and durability.on_shortage.");
+                    blocks ? "block" : "be less protected"),
+                "%s", blocks ? "Add a standby, or review durability.acks and durability.on_shortage." : "");
             return;
         }
     }

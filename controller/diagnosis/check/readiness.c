@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/units.h"
 #include "cluster/reasons.h"
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
@@ -89,9 +90,10 @@ static bool judge_quorum(const struct readiness_input *input, struct readiness *
         readiness, core->cluster, "",
         PROBLEM(.code = REASON_QUORUM_BESIDE_PRIMARY, .subject = primary,
                 .message =
-                    PHRASE("the controllers would lose their quorum with the host of primary %s", primary),
+                    PHRASE("if the whole host of primary %s fails, too few controllers are left to fail over",
+                           primary),
                 .detail =
-                    "If that whole host fails, nothing fails over. A failure of PostgreSQL alone leaves the quorum.",
+                    "One of the controllers that are needed for a majority runs on that host. If only PostgreSQL fails there, pgregent can still fail over.",
                 .hint = n_connected < n_voters
                             ? "Run \"pgregent controller list\", and start those that are down."
                             : PHRASE("Run %u controllers on other hosts.", majority > 1 ? majority : 2)));
@@ -254,33 +256,58 @@ static unsigned count_remote(const struct record *record, nodeset candidates, no
     return most;
 }
 
+/* How many of @standbys a new primary would have. */
+static unsigned count_left(const struct core *core, nodeset standbys)
+{
+    const nodeset candidates = core_candidates(core);
+    return core->record.settings.commit_site == COMMIT_SITE_OTHER
+               ? count_remote(&core->record, candidates, standbys)
+               : nodeset_count(standbys) - ((standbys & candidates) != 0);
+}
+
 static void count_standbys_left(const struct core *core, struct readiness *readiness)
 {
     const struct settings *settings = &core->record.settings;
-    nodeset synchronous = 0, candidates = core_candidates(core);
+    nodeset specified = 0, synchronous = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node_status status;
         core_node_status(core, i, &status);
         const struct node *node = &core->record.nodes[i];
         bool may_follow = !node->drained && !node->fenced && !core->fitness[i].cannot_freeze;
+        specified |=
+            *node->spec.name != '\0' && node->spec.sync && i != core->record.primary ? NODE_BIT(i) : 0;
         synchronous |= status.streaming && node->spec.sync && may_follow ? NODE_BIT(i) : 0;
     }
-    unsigned left = nodeset_count(synchronous) - ((synchronous & candidates) != 0);
-    if (settings->commit_site == COMMIT_SITE_OTHER) {
-        left = count_remote(&core->record, candidates, synchronous);
-    }
+    const unsigned left = count_left(core, synchronous);
     struct node_status primary;
     core_node_status(core, core->record.primary, &primary); /* Only it can say who streams. */
-    if (readiness->is_ready && left < settings->acks && primary.verdict == VERDICT_UP) {
-        warn(
-            readiness, core->cluster, "",
-            PROBLEM(.code = REASON_NO_SPARE_STANDBY,
-                    .message = PHRASE(
-                        "a failover now would leave too few synchronous standbys%s (%u of %u), so commits would %s"
-                        " until another standby streams",
-                        settings_elsewhere(settings), left, settings->acks,
-                        settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected"),
-                    .hint = "Start or add a standby. With only two servers, this warning is expected."));
+    if (!readiness->is_ready || left >= settings->acks || primary.verdict != VERDICT_UP) {
+        return;
+    }
+    const char *outcome = settings->on_shortage == ON_SHORTAGE_BLOCK ? "block" : "be less protected";
+    if (left >= count_left(core, specified)) { /* The cluster was built that way, as a pair is. */
+        text_append(readiness->reason, sizeof readiness->reason, "; commits would then %s until %s is back",
+                    outcome, core->record.nodes[core->record.primary].spec.name);
+        return;
+    }
+    warn(
+        readiness, core->cluster, "",
+        PROBLEM(.code = REASON_NO_SPARE_STANDBY,
+                .message = PHRASE(
+                    "a failover now would leave too few synchronous standbys%s (%u of %u), so commits would %s"
+                    " until another standby streams",
+                    settings_elsewhere(settings), left, settings->acks, outcome),
+                .hint = "Bring back the missing standby, or add one."));
+}
+
+static void judge_cooldown(const struct core *core, struct readiness *readiness)
+{
+    const uint64_t delay_ms = readiness->is_ready ? core_failover_delay_ms(core) : 0;
+    char delay[UNITS_TEXT_SIZE];
+    if (delay_ms > 0) {
+        text_append(readiness->reason, sizeof readiness->reason,
+                    "; after the recent failures it may first wait up to %s (failover.cooldown)",
+                    duration_format(delay_ms, delay, sizeof delay));
     }
 }
 
@@ -304,11 +331,19 @@ static void judge_hooks(const struct readiness_input *input, struct readiness *r
     }
 }
 
+static void date_warnings(struct readiness *readiness, unsigned first, uint64_t measured_ms)
+{
+    for (unsigned i = first; i < readiness->n_warnings; i++) {
+        readiness->warnings[i].measured_ms = measured_ms;
+    }
+}
+
 static void judge_steady_cluster(const struct readiness_input *input, struct readiness *readiness)
 {
     const struct core *core = input->core;
     const struct finding *reported = input->is_checked ? judge_unusable(input, readiness) : NULL;
     judge_freezes(core, readiness);
+    unsigned first = readiness->n_warnings;
     if (input->is_checked) {
         judge_nodes(input, reported, readiness);
     } else if (readiness->is_ready) {
@@ -317,7 +352,10 @@ static void judge_steady_cluster(const struct readiness_input *input, struct rea
             PROBLEM(.code = "check_pending",
                     .message = "the prerequisites are being checked; ask again in a moment"));
     }
+    date_warnings(readiness, first, input->nodes.measured_ms);
+    first = readiness->n_warnings;
     judge_hooks(input, readiness);
+    date_warnings(readiness, first, input->hooks.measured_ms);
     for (unsigned i = 0; i < input->n_peer_problems; i++) {
         const struct peer_problem *peer = input->peer_problems[i];
         report(readiness, core->cluster, peer->blocks ? READINESS_LIMITED : READINESS_READY, peer->node,
@@ -325,6 +363,7 @@ static void judge_steady_cluster(const struct readiness_input *input, struct rea
     }
     judge_synchronous_list(core, readiness);
     count_standbys_left(core, readiness);
+    judge_cooldown(core, readiness);
 }
 
 void readiness_ask_core(const struct core *core, struct readiness *ret_readiness)

@@ -24,6 +24,7 @@ extern const char *const readiness_state_names[];
 
 struct readiness_warning {
     char node[NAME_SIZE]; /* That it concerns; may be empty. */
+    uint64_t measured_ms; /* By a check; 0: it comes from the probes. */
     struct kept_problem problem;
 };
 
@@ -42,6 +43,7 @@ struct readiness {
 struct problems {
     unsigned n;
     struct finding *list;
+    uint64_t measured_ms;
 };
 
 /* What another controller found that concerns it alone. */
