@@ -10,6 +10,11 @@ uint64_t clock_now_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
+int64_t clock_to_wall_ms(uint64_t at_ms)
+{
+    return clock_wall_ms() - ((int64_t)clock_now_ms() - (int64_t)at_ms);
+}
+
 int64_t clock_wall_ms(void)
 {
     struct timespec t;

@@ -12,6 +12,8 @@ uint64_t clock_now_ms(void);
 
 /* Wall clock, milliseconds since 1970. For log lines and the record's timestamps; never for a decision. */
 int64_t clock_wall_ms(void);
+/* What that is at @at_ms of clock_now_ms(). */
+int64_t clock_to_wall_ms(uint64_t at_ms);
 
 /* RFC 3339, UTC, with milliseconds: "2026-12-17T05:53:00.123Z". @size must be at least CLOCK_TEXT_SIZE. */
 #define CLOCK_TEXT_SIZE 32

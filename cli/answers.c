@@ -25,25 +25,37 @@ struct problem problem_beside(const json_t *object, const char *name)
     return json_is_object(parts) ? problem_decode(parts) : PROBLEM("", "", text_of(object, name), "", "");
 }
 
-bool is_limited(const json_t *cluster)
+struct shown_verdict read_verdict(const json_t *cluster, const char *subject)
 {
-    return strcmp(text_of(json_object_get(cluster, "failover_ready"), "state"), "limited") == 0;
+    static const enum color colors[] = {COLOR_GREEN, COLOR_YELLOW, COLOR_RED, COLOR_YELLOW};
+    json_t *given = json_object_get(cluster, "verdicts");
+    json_t *verdicts = given != NULL ? json_incref(given) : verdicts_judge(cluster);
+    const json_t *verdict = json_object_get(verdicts, subject);
+    struct shown_verdict it = {.state = ANSWER_YES};
+    while (it.state < ANSWER_UNKNOWN && strcmp(text_of(verdict, "state"), verdict_states[it.state]) != 0) {
+        it.state++;
+    }
+    it.color = colors[it.state];
+    (void)text_format(it.reason, sizeof it.reason, "%s", text_of(verdict, "reason"));
+    json_decref(verdicts);
+    return it;
 }
 
 void show_readiness(const json_t *cluster, bool is_brief)
 {
-    const json_t *readiness = json_object_get(cluster, "failover_ready");
+    const struct shown_verdict it = read_verdict(cluster, "failover");
     /* One colour for the whole phrase, so that it can be searched for. */
-    if (is_set(readiness, "ready") && !is_limited(cluster)) { /* "yes, unless …" */
-        say_in(stdout, COLOR_GREEN, "can fail over now: %s", text_of(readiness, "reason"));
+    if (it.state == ANSWER_YES) { /* "yes, unless …" */
+        say_in(stdout, it.color, "can fail over now: %s", it.reason);
         say("\n");
         return;
     }
-    struct problem obstacle = problem_beside(readiness, "reason");
-    say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_RED, "can fail over now: %s",
-           is_limited(cluster) ? "partly" : "no");
-    say("%s", *obstacle.message == '\0' ? "" : ": ");
-    say_parts(stdout, is_brief ? PROBLEM(.message = obstacle.message) : obstacle);
+    const struct problem obstacle =
+        problem_decode(json_object_get(json_object_get(cluster, "failover_ready"), "problem"));
+    say_in(stdout, it.color, "can fail over now: %s", verdict_states[it.state]);
+    say("%s", *it.reason == '\0' ? "" : ": ");
+    say_parts(stdout, is_brief || strcmp(obstacle.message, it.reason) != 0 ? PROBLEM(.message = it.reason)
+                                                                           : obstacle);
 }
 
 void show_problem(FILE *out, const json_t *problem)

@@ -14,6 +14,7 @@
 #include "base/problem.h"
 #include "cli/backup_options.h"
 #include "cli/setup_options.h"
+#include "cluster/verdicts.h"
 
 /* Scripts depend on these. */
 enum exit_code {
@@ -143,6 +144,8 @@ void target_add_duration(char *target, size_t size, const char *name, const char
 /* The same call for commands that do nothing else about an error than tell it. @target is a format. */
 int ask(struct cli *cli, json_t **ret_json, const char *body, const char *target, ...)
     __attribute__((format(printf, 4, 5)));
+/* The same for the status of @cluster, or of all if that is NULL, with old measurements repeated. */
+int ask_afresh(struct cli *cli, const char *cluster, json_t **ret_json);
 
 /* The file of --file, which may be standard input and can be read only once. The caller frees @ret_text. */
 int read_specification(const struct cli *cli, char **ret_text);
@@ -239,8 +242,13 @@ struct problem problem_beside(const json_t *object, const char *name);
 void show_member(const json_t *object, const char *name, const char *label);
 /* The warning with which the leader has accepted a change, if any. */
 void show_remark(const json_t *answer);
-/* A failover would happen, but something may go wrong in it or after it. */
-bool is_limited(const json_t *cluster);
+struct shown_verdict {
+    enum answer state;
+    enum color color;
+    char reason[4 * PHRASE_SIZE];
+};
+/* One of the "verdicts" of @cluster, also if its controller is too old to send them. */
+struct shown_verdict read_verdict(const json_t *cluster, const char *subject);
 /* @is_brief: without the detail and the hint of what stands in the way. */
 void show_readiness(const json_t *cluster, bool is_brief);
 void show_problem(FILE *out, const json_t *problem);

@@ -16,6 +16,7 @@
 
 enum {
     CONNECT_TIMEOUT_MS = 2000, /* Then the next controller is asked. */
+    DOWN_CONNECT_TIMEOUT_MS = 500, /* For one that another controller cannot reach. */
     LOOK_TIMEOUT_MS = 10000,
     CHANGE_TIMEOUT_MS = 100000, /* The leader may need a minute. */
     ASK_EVERY_MS = 3000,
@@ -86,7 +87,6 @@ static CURL *open_curl(struct cli *cli)
         curl_easy_reset(curl); /* Connections stay. */
         (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
         (void)curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
-        (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS);
         (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_bytes);
         (void)curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
         (void)curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
@@ -211,9 +211,20 @@ static struct problem classify_failure(CURL *curl, CURLcode code, bool may_be_do
                 "No controller answered. Check that pgregentd is running, and that --endpoints lists its API address.");
 }
 
-/* true: nothing was asked, or nothing was done: the next controller may know more. */
+static const json_t *view_in(const json_t *answer)
+{
+    return json_is_array(answer) ? json_array_get(answer, 0) : answer;
+}
+
+static bool is_said_to_be_down(const json_t *answer, const char *endpoint)
+{
+    const json_t *controller = find_by(json_object_get(view_in(answer), "controllers"), "api", endpoint);
+    return json_is_false(json_object_get(controller, "up"));
+}
+
+/* true: nothing was asked, or nothing was done: the next controller may know more. @known: an earlier one's answer. */
 static bool call_endpoint(struct cli *cli, const char *target, const char *body, stream_cb pass_on,
-                          void *data, struct reply *ret_reply)
+                          void *data, const json_t *known, struct reply *ret_reply)
 {
     CURL *curl = open_curl(cli);
     struct buffer buffer = {.cli = cli, .pass_on = pass_on, .data = data, .heard_ms = clock_now_ms()};
@@ -224,6 +235,9 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
     curl_off_t connected_us = 0;
     (void)snprintf(url, sizeof url, "https://%s%s", endpoint, target);
     (void)curl_easy_setopt(curl, CURLOPT_URL, url);
+    (void)curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS,
+                           is_said_to_be_down(known, endpoint) ? (long)DOWN_CONNECT_TIMEOUT_MS
+                                                               : (long)CONNECT_TIMEOUT_MS);
     (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS,
                            pass_on != NULL || cli->is_worked_on != NULL ? 0L
                            : cli->timeout_ms != 0                       ? (long)cli->timeout_ms
@@ -263,7 +277,7 @@ static bool call_endpoint(struct cli *cli, const char *target, const char *body,
 /* It is cut off, or was removed from the group and has not heard of it: what it shows may be old. */
 static bool knows_no_leader(const struct reply *reply)
 {
-    const json_t *view = json_is_array(reply->json) ? json_array_get(reply->json, 0) : reply->json;
+    const json_t *view = view_in(reply->json);
     return reply->exit_code == EXIT_DONE && json_object_get(view, "leader") != NULL &&
            *text_of(view, "leader") == '\0';
 }
@@ -271,7 +285,7 @@ static bool knows_no_leader(const struct reply *reply)
 /* Only the leader knows how far the others are behind. Another controller answers by itself if the leader is slow. */
 static bool is_view_of_follower(const struct reply *reply)
 {
-    const json_t *view = json_is_array(reply->json) ? json_array_get(reply->json, 0) : reply->json, *item;
+    const json_t *view = view_in(reply->json), *item;
     bool is = reply->exit_code == EXIT_DONE && json_array_size(json_object_get(view, "controllers")) > 1;
     size_t i;
     json_array_foreach(json_object_get(view, "controllers"), i, item)
@@ -284,7 +298,7 @@ static bool is_view_of_follower(const struct reply *reply)
 /* A controller that is cut off from the leader may reach one that is not. That one is asked next. */
 static void learn_endpoints(struct cli *cli, const json_t *answer)
 {
-    const json_t *view = json_is_array(answer) ? json_array_get(answer, 0) : answer, *item;
+    const json_t *view = view_in(answer), *item;
     size_t i;
     json_array_foreach(json_object_get(view, "controllers"), i, item)
     {
@@ -305,6 +319,7 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
                          struct reply *ret_reply)
 {
     struct reply old = {0};       /* Better than none. */
+    unsigned old_endpoint = 0;
     struct reply handshake = {0}; /* One that has failed says more than a closed port. */
     *ret_reply = (struct reply){.exit_code = EXIT_USAGE};
     if (cli->n_endpoints == 0) {
@@ -320,7 +335,7 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
     for (unsigned i = 0; i < cli->n_endpoints; i++) {
         reply_release(ret_reply);
         *ret_reply = (struct reply){0};
-        if (!call_endpoint(cli, target, body, pass_on, data, ret_reply)) {
+        if (!call_endpoint(cli, target, body, pass_on, data, old.json, ret_reply)) {
             /* Among the views of followers the first counts. A later one may be from the host whose network fails. */
             const bool has_view = old.json != NULL && old.exit_code == EXIT_DONE;
             if (body != NULL ||
@@ -332,11 +347,13 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
             if (!has_view) {
                 reply_release(&old);
                 old = *ret_reply;
+                old_endpoint = cli->endpoint;
                 *ret_reply = (struct reply){0};
             }
         } else if (ret_reply->json != NULL &&
                    old.json == NULL) { /* "No leader" says more than a closed port. */
             old = *ret_reply;
+            old_endpoint = cli->endpoint;
             *ret_reply = (struct reply){0};
         } else if (ret_reply->json == NULL && strcmp(ret_reply->reason_code, "tls_failed") == 0) {
             handshake = *ret_reply;
@@ -349,6 +366,7 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
     if (old.json != NULL) {
         reply_release(ret_reply);
         *ret_reply = old;
+        cli->endpoint = old_endpoint;
     }
 }
 
@@ -416,6 +434,24 @@ int ask(struct cli *cli, json_t **ret_json, const char *body, const char *target
         return EXIT_DONE;
     }
     int exit_code = tell_error(cli, &reply);
+    reply_release(&reply);
+    return exit_code;
+}
+
+int ask_afresh(struct cli *cli, const char *cluster, json_t **ret_json)
+{
+    const char *path = cluster == NULL ? "/v1/clusters" : TEXT("/v1/clusters/%s", cluster);
+    struct reply reply;
+    client_call(cli, TEXT("%s?fresh=true", path), NULL, &reply);
+    if (reply.status == 400) { /* An earlier release knows no such argument. */
+        reply_release(&reply);
+        return ask(cli, ret_json, NULL, "%s", path);
+    }
+    if (reply.exit_code == EXIT_DONE) {
+        *ret_json = reply.json;
+        return EXIT_DONE;
+    }
+    const int exit_code = tell_error(cli, &reply);
     reply_release(&reply);
     return exit_code;
 }

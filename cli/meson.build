@@ -20,6 +20,6 @@ pgregent = executable('pgregent', cli_commands, cli_setup, cli_backup,
   'cluster_name.c', 'commands.c', 'help.c', 'main.c',
   'settings.c', 'tls.c', 'ui.c', 'ui_guard.c', 'ui_proxy.c', 'ui_server.c',
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
-  dependencies: [curl, declaration_dep, hooks_dep, jansson, keys_dep, net_dep, repository_dep, setup_dep, web_dep,
-    websockets, dependency('threads')],
+  dependencies: [curl, declaration_dep, hooks_dep, jansson, keys_dep, net_dep, repository_dep, setup_dep,
+    verdicts_dep, web_dep, websockets, dependency('threads')],
   include_directories: root, install: true)

@@ -15,92 +15,22 @@ static bool has(const json_t *object, const char *name)
 
 /* --- The headlines */
 
-static bool show_direct_route(const json_t *cluster)
-{
-    const char *state = text_of(json_object_get(cluster, "direct_route"), "state");
-    if (*state == '\0' || strcmp(state, "working") == 0 || strcmp(state, "pending") == 0 ||
-        strcmp(state, "untestable") == 0) {
-        return false;
-    }
-    say_in(stdout, COLOR_YELLOW, "may not be accepting writes");
-    say(": the direct route is %s (primary %s is up)\n", state, text_of(cluster, "primary"));
-    return true;
-}
-
-/* The primary commits. Returns false if the path to it has nothing to say against that. */
-static bool show_path(const json_t *cluster)
-{
-    const json_t *path = json_object_get(cluster, "path");
-    const char *state = text_of(path, "state");
-    if (strcmp(state, "broken") == 0) {
-        say_in(stdout, COLOR_RED, "NOT accepting writes");
-    } else if (strcmp(state, "partial") == 0) {
-        say_in(stdout, COLOR_RED, "NOT accepting writes from some clients");
-    } else if (strcmp(state, "unknown") == 0) {
-        say_in(stdout, COLOR_YELLOW, "may not be accepting writes");
-    } else {
-        return show_direct_route(cluster);
-    }
-    bool works_directly = strcmp(text_of(json_object_get(cluster, "direct_route"), "state"), "working") == 0;
-    say(": %s (primary %s is up%s)\n", text_of(path, "reason"), text_of(cluster, "primary"),
-        works_directly ? ", and the direct route works" : "");
-    return true;
-}
-
 static void show_writes(const json_t *cluster)
 {
-    const json_t *writes = json_object_get(cluster, "writes"),
-                 *accepted = json_object_get(writes, "accepted");
-    const char *primary = text_of(cluster, "primary");
+    static const char *const words[] = {"accepting writes", "NOT accepting writes from some clients",
+                                        "NOT accepting writes", "may not be accepting writes"};
+    const struct shown_verdict it = read_verdict(cluster, "writes");
     say_in(stdout, COLOR_BOLD, "%s: ", text_of(cluster, "cluster"));
-    if (writes == NULL) {
-        bool is_up = primary_is_up(cluster);
-        say_in(stdout, is_up ? COLOR_GREEN : COLOR_RED, "%s",
-               is_up ? "primary is up" : "no primary is known to accept writes");
-        say(is_up ? " on %s\n" : " (last primary: %s)\n", *primary == '\0' ? "none" : primary);
-    } else if (json_is_true(accepted)) {
-        if (!show_path(cluster)) {
-            say_in(stdout, COLOR_GREEN, "accepting writes");
-            say(" on primary %s\n", primary);
-        }
-    } else {
-        say_in(stdout, json_is_false(accepted) ? COLOR_RED : COLOR_YELLOW, "%s",
-               json_is_false(accepted) ? "NOT accepting writes" : "may not be accepting writes");
-        const char *since = text_of(writes, "since"), *time = strchr(since, 'T');
-        say(": %s%s\n", text_of(writes, "reason"),
-            time == NULL ? "" : PHRASE(" (since %.10s %.8s UTC)", since, time + 1));
-    }
+    say_in(stdout, it.state == ANSWER_PARTLY ? COLOR_RED : it.color, "%s", words[it.state]);
+    say("%s %s\n", it.state == ANSWER_YES ? "" : ":", it.reason);
 }
 
 static void show_protection(const json_t *cluster)
 {
-    const json_t *writes = json_object_get(cluster, "writes"),
-                 *readiness = json_object_get(cluster, "failover_ready");
-    const json_t *acks = json_object_get(writes != NULL ? writes : json_object_get(cluster, "rule"), "acks");
-    long long n = json_integer_value(acks);
-    bool is_ready = is_set(readiness, "ready");
+    const struct shown_verdict it = read_verdict(cluster, "protection");
     say("protected: ");
-    if (n > 0 && is_ready && strcmp(text_of(cluster, "phase"), "degraded") == 0) {
-        say_in(stdout, COLOR_YELLOW, "not fully");
-        say(", each commit waits for %lld standby%s, but not as specified\n", n, n == 1 ? "" : "s");
-        return;
-    }
-    if (n > 0 && (is_ready || is_limited(cluster))) {
-        say_in(stdout, is_limited(cluster) ? COLOR_YELLOW : COLOR_GREEN, "%s",
-               is_ready ? "yes" : "not fully");
-        say(", each commit waits for %lld standby%s%s\n", n, n == 1 ? "" : "s",
-            is_ready ? "" : ", but a failover may have problems");
-        return;
-    }
-    say_in(stdout, COLOR_RED, "no");
-    if (!json_is_integer(acks)) {
-        say(", pgregent sees no working primary\n");
-    } else if (n == 0) {
-        say(", commits are asynchronous and can be lost with the primary\n");
-    } else { /* Without a state, as in release 0.2.0, a failover may be merely limited. */
-        say(", a failed primary %s not be replaced (commits are still synchronous)\n",
-            has(readiness, "state") ? "would" : "might");
-    }
+    say_in(stdout, it.color, "%s", it.state == ANSWER_PARTLY ? "not fully" : verdict_states[it.state]);
+    say(", %s\n", it.reason);
 }
 
 static void show_standby_names(const json_t *cluster)
@@ -320,8 +250,7 @@ static void show_unfinished_work(const json_t *cluster)
 static int show_status(struct cli *cli)
 {
     json_t *answer;
-    int exit_code = ask(cli, &answer, NULL, "/v1/clusters%s%s", cli->n_arguments == 0 ? "" : "/",
-                        cli->n_arguments == 0 ? "" : cli->arguments[0]);
+    int exit_code = ask_afresh(cli, cli->n_arguments == 0 ? NULL : cli->arguments[0], &answer);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
@@ -413,7 +342,7 @@ int run_explain(struct cli *cli)
         return exit_code;
     }
     if (!print_answer(cli, answer) &&
-        (exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0])) == EXIT_DONE) {
+        (exit_code = ask_afresh(cli, cli->arguments[0], &cluster)) == EXIT_DONE) {
         show_headlines(cli, cluster);
         show_activity(cluster, answer, show_problems(cluster, false));
         say("a forced failover would lose: ");

@@ -26,6 +26,7 @@ LABELS = {
     "build_info": "format version", "problems": "cluster level", "recoveries_total": "cluster kind outcome",
     "recovery_duration_seconds": "cluster kind", "recovery_phase_duration_seconds": "cluster kind phase",
     "hook_duration_seconds": "cluster hook event", "hook_failures_total": "cluster hook event",
+    "verdict": "cluster verdict state",
 }
 MARKED = re.compile(r"(<!-- tools/reference\.py: ([\w ]+) -->\n).*?(?=<!-- end -->\n)", re.DOTALL)
 CODE_CELL = re.compile(r"^\| \[?`(\w+)`(?:\]\(\S+\))? \|", re.MULTILINE)

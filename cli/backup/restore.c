@@ -344,7 +344,7 @@ static int finish(struct cli *cli, json_t **cluster)
         exit_code == EXIT_DONE ? complete_archiving(cli, json_object_get(*cluster, "backups")) : exit_code;
     json_decref(*cluster);
     *cluster = NULL;
-    exit_code = exit_code == EXIT_DONE      ? ask(cli, cluster, NULL, "/v1/clusters/%s", name)
+    exit_code = exit_code == EXIT_DONE      ? ask_afresh(cli, name, cluster)
                 : exit_code == EXIT_REFUSED ? EXIT_FAILED
                                             : exit_code;
     warn_of_absent(*cluster);

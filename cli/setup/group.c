@@ -210,7 +210,8 @@ json_t *await_readiness(struct cli *cli, const struct setup *setup)
     } while (rv != ERR_NOT_FOUND &&
              (rv != ERR_OK ||
               ((should_fail_over(cluster) || json_array_size(json_object_get(cluster, "nodes")) > 2) &&
-               !is_set(json_object_get(cluster, "failover_ready"), "ready"))) &&
+               (!is_set(json_object_get(cluster, "failover_ready"), "ready") ||
+                read_verdict(cluster, "failover").state == ANSWER_UNKNOWN))) &&
              pause_within(start_ms, READINESS_MS));
     return rv == ERR_OK ? cluster : NULL;
 }

@@ -35,3 +35,9 @@ char *problem_format_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE])
     (void)clock_format(wall_ms, text, sizeof text);
     return text_format(ret_text, CLOCK_TEXT_SIZE, "%.10s %.8s UTC", text, text + sizeof "2026-01-31");
 }
+
+json_t *problem_show_time(uint64_t at_ms)
+{
+    char text[CLOCK_TEXT_SIZE];
+    return at_ms == 0 ? json_null() : json_string(clock_format(clock_to_wall_ms(at_ms), text, sizeof text));
+}

@@ -17,6 +17,9 @@ void problem_list_add(json_t *list, enum report_level level, const char *node, s
 #define UTC(wall_ms) problem_format_time(wall_ms, (char[CLOCK_TEXT_SIZE]){0})
 char *problem_format_time(int64_t wall_ms, char ret_text[CLOCK_TEXT_SIZE]);
 
+/* The time at which clock_now_ms() was @at_ms; null for 0. */
+json_t *problem_show_time(uint64_t at_ms);
+
 /* Of an element of the list. */
 enum report_level problem_level(const json_t *element);
 void problem_set_level(json_t *element, enum report_level level);

@@ -59,6 +59,8 @@ static void report_readiness(struct report *report)
         const struct readiness_warning *warning = &readiness->warnings[i];
         problem_list_add(report->problems, REPORT_WARNING, *warning->node == '\0' ? NULL : warning->node,
                          problem_borrow(&warning->problem));
+        (void)json_object_set_new(json_array_get(report->problems, json_array_size(report->problems) - 1),
+                                  "measured", problem_show_time(warning->measured_ms));
         list_as_warning(report);
     }
 }
@@ -145,6 +147,15 @@ json_t *problems_find(const struct diagnosis_input *input, json_t *warnings)
     report_sites(&report);
     report_hosts(&report);
     report_takeover(&report);
+    JSON_EACH (
+        problem,
+        report.problems) { /* The others come from the probes and the cluster state, as they are now. */
+        char now[CLOCK_TEXT_SIZE];
+        if (!json_is_string(json_object_get(problem, "measured"))) {
+            (void)json_object_set_new(problem, "measured",
+                                      json_string(clock_format(input->core->wall_ms, now, sizeof now)));
+        }
+    }
     json_t *grouped = problems_group(input, report.problems);
     json_decref(report.problems);
     return grouped;

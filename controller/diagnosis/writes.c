@@ -95,10 +95,11 @@ static void judge_obstacle(const struct core *core, const char *name, const stru
                            struct writes *ret)
 {
     const uint64_t stuck_ms = core->outcome.stuck_since_ms;
-    const bool stops_all =
-        obstacle->obstacle == OBSTACLE_WAL || obstacle->obstacle == OBSTACLE_ERRORS ||
-        node_is_down(core, record_acting_primary(&core->record)) ||
-        (stuck_ms != 0 && core->now_ms - stuck_ms >= core->record.settings.probe_timeout_ms);
+    const bool is_stuck = stuck_ms != 0 && core->now_ms - stuck_ms >= core->record.settings.probe_timeout_ms;
+    const bool stops_all = obstacle->obstacle == OBSTACLE_WAL || obstacle->obstacle == OBSTACLE_ERRORS ||
+                           node_is_down(core, record_acting_primary(&core->record)) || is_stuck;
+    ret->spares_sessions = stops_all && !is_stuck && obstacle->obstacle != OBSTACLE_WAL &&
+                           obstacle->obstacle != OBSTACLE_DATA && is_heard_by_standby(core);
     conclude(ret, stops_all ? WRITES_BLOCKED : WRITES_UNKNOWN, "primary %s is stalled: %s", name,
              obstacle->message);
 }

@@ -93,11 +93,8 @@ struct reconciler {
     void (*tick)(void *self, const struct core *core);
     /* What any reconciler of the member @controller has sent with tell_controllers(). */
     void (*hear)(void *self, const struct core *core, const char *controller, const json_t *message);
-    /* Add to the cluster's status and metrics. */
+    /* Add to the cluster's status and metrics. What comes from a periodic look goes by report_measurement(). */
     void (*report)(void *self, const struct core *core, struct reconciler_report *report);
-    /* `pgregent check` runs: look again, so that the findings of the next report are fresh. Call @done once, perhaps
-     * before returning, and within ten seconds. */
-    void (*recheck)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);
     /* A switchover was requested: catch up before bars_switchover() is asked. Call @done once, perhaps before returning,
      * and within a few seconds. */
     void (*prepare_switchover)(void *self, const struct core *core, void (*done)(void *ctx), void *ctx);

@@ -1,10 +1,15 @@
 #include "controller/reconcilers/report.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/container.h"
+#include "base/json_each.h"
+#include "base/json_stream.h"
 #include "base/fields.h"
 #include "base/problem_json.h"
+
+enum { NOTED_AGE_MS = 60000 }; /* A caller who wants a new result is told if it gets one that is older. */
 
 void report_init(struct reconciler_report *report)
 {
@@ -12,7 +17,8 @@ void report_init(struct reconciler_report *report)
                                          .nodes = json_object(),
                                          .problems = json_array(),
                                          .findings = json_array(),
-                                         .gauges = json_array()};
+                                         .gauges = json_array(),
+                                         .measurements = json_array()};
 }
 
 void report_release(struct reconciler_report *report)
@@ -22,6 +28,7 @@ void report_release(struct reconciler_report *report)
     json_decref(report->problems);
     json_decref(report->findings);
     json_decref(report->gauges);
+    json_decref(report->measurements);
 }
 
 void report_member(struct reconciler_report *report, const char *key, json_t *value)
@@ -35,6 +42,70 @@ void report_node_member(struct reconciler_report *report, const char *node, cons
         (void)json_object_set_new(report->nodes, node, json_object());
     }
     (void)json_object_set_new(json_object_get(report->nodes, node), key, value);
+}
+
+static void report_lateness(struct reconciler_report *report, const struct source *source,
+                            const struct measurement *it)
+{
+    const char *last =
+        it->taken_ms == 0 ? NULL : PHRASE("Its last result is from %s.", UTC(clock_to_wall_ms(it->taken_ms)));
+    if (measurement_has_expired(it)) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, NULL,
+            PROBLEM(.code = "not_measured", .subject = source->subject,
+                    .message = PHRASE("%s is overdue, so its result is unknown", source->what),
+                    .detail = last,
+                    .hint =
+                        "Check the load and the log of the leading controller, and of the server concerned."));
+    } else if (report->since_ms != 0 && last != NULL && it->taken_ms + NOTED_AGE_MS < report->since_ms) {
+        problem_list_add(report->problems, REPORT_NOTICE, NULL,
+                         PROBLEM(.code = "measurement_running", .subject = source->subject,
+                                 .message = PHRASE("%s is being repeated", source->what), .detail = last,
+                                 .hint = "Ask again in a moment."));
+    }
+}
+
+bool report_measurement(struct reconciler_report *report, struct source source,
+                        struct measurement *measurement)
+{
+    const bool is_current = measurement_is_current(measurement);
+    const bool is_expected = measurement_is_scheduled(measurement) && !source.is_explained;
+    if (report->since_ms > source.leeway_ms) {
+        const int64_t waited_ms = measurement_ask(measurement, report->since_ms - source.leeway_ms);
+        report->is_awaited |= is_expected && waited_ms >= 0 && (uint64_t)waited_ms < report->patience_ms;
+    }
+    if (is_expected) {
+        report_lateness(report, &source, measurement);
+    }
+    (void)json_array_append_new(
+        report->measurements,
+        json_pack("{s:s, s:s?, s:s, s:s, s:o, s:o, s:s?}", "source", source.name, "subject", source.subject,
+                  "description", source.what, "state", is_current ? "current" : "unknown", "time",
+                  problem_show_time(measurement->taken_ms), "expires",
+                  problem_show_time(measurement->taken_ms == 0 ? 0 : measurement_expiry_ms(measurement)),
+                  "verdict", source.verdict));
+    return is_current;
+}
+
+void report_date_problems(struct reconciler_report *report, size_t first)
+{
+    JSON_EACH (problem, report->problems) {
+        const char *oldest = NULL;
+        for (size_t i = first; i < json_array_size(report->measurements); i++) {
+            const json_t *it = json_array_get(report->measurements, i);
+            const char *subject = json_text_at(it, "subject"), *time = json_text_at(it, "time");
+            const bool fits = *subject == '\0' || json_text_is(problem, "node", subject) ||
+                              json_text_is(problem, "subject", subject);
+            if (fits && json_text_is(it, "state", "current") &&
+                (oldest == NULL || strcmp(time, oldest) < 0)) {
+                oldest = time;
+            }
+        }
+        if (json_object_get(problem, "measured") == NULL) {
+            (void)json_object_set_new(problem, "measured",
+                                      oldest != NULL ? json_string(oldest) : json_null());
+        }
+    }
 }
 
 void report_finding(struct reconciler_report *report, enum report_level level, struct problem problem)

@@ -4,6 +4,7 @@
 
 #include <jansson.h>
 
+#include "controller/diagnosis/measurement.h"
 #include "controller/diagnosis/problem_list.h"
 
 /* The memo in which the agents' reconciler keeps what repairs have discarded, for `history`. */
@@ -17,11 +18,25 @@
 #define BACKUPS_MEMO "backups"
 
 struct reconciler_report {
-    json_t *members;  /* Object: added to the cluster's JSON. */
-    json_t *nodes;    /* Object: for each node's name, the members to add to its JSON. */
-    json_t *problems; /* For problem_list_add(). */
-    json_t *findings; /* Array, as in the answer of `check`. */
-    json_t *gauges;   /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
+    json_t *members;      /* Object: added to the cluster's JSON. */
+    json_t *nodes;        /* Object: for each node's name, the members to add to its JSON. */
+    json_t *problems;     /* For problem_list_add(). */
+    json_t *findings;     /* Array, as in the answer of `check`. */
+    json_t *gauges;       /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
+    json_t *measurements; /* Array, as in the cluster's JSON. */
+    /* Set by a caller that wants results from @since_ms or later, and waits for each for at most @patience_ms. */
+    uint64_t since_ms, patience_ms;
+    bool is_awaited; /* Some such result may yet come in time. */
+};
+
+/* What a measurement is of. */
+struct source {
+    const char *name;    /* Stable, and listed in docs/reference/api.md. */
+    const char *subject; /* The node, pooler or controller; NULL: the cluster. */
+    const char *what;    /* For a sentence: "the test of pooler db1". */
+    const char *verdict; /* The one that is unknown without it (cluster/verdicts.h), or NULL. */
+    uint64_t leeway_ms;  /* A result that is so much older than a caller wants will do. */
+    bool is_explained;   /* It is late for a known reason, so it is neither waited for nor reported. */
 };
 
 void report_init(struct reconciler_report *report);
@@ -30,6 +45,13 @@ void report_release(struct reconciler_report *report);
 /* These two take over the reference to @value. */
 void report_member(struct reconciler_report *report, const char *key, json_t *value);
 void report_node_member(struct reconciler_report *report, const char *node, const char *key, json_t *value);
+
+/* Lists @measurement, asks for a new look if the caller wants one, and reports a result that has expired. Returns whether
+ * the result is current. Nothing else may be reported from one that is not. */
+bool report_measurement(struct reconciler_report *report, struct source source,
+                        struct measurement *measurement);
+/* Gives each problem without a time that of the oldest measurement of its subject, from index @first on. */
+void report_date_problems(struct reconciler_report *report, size_t first);
 
 /* A line of `pgregent check` about the cluster. REPORT_NOTICE: a check that passed. */
 void report_finding(struct reconciler_report *report, enum report_level level, struct problem problem);

@@ -68,6 +68,8 @@ test('raftlog_group', executable('test_raftlog_group', 'test_raftlog_group.c', '
 test('raftlog_consensus', executable('test_raftlog_consensus', 'test_raftlog_consensus.c',
   dependencies: [raftlog_dep, cmocka]), suite: 'unit')
 test('certificates', executable('test_certificates', 'test_certificates.c', dependencies: [net_dep, cmocka]), suite: 'unit')
+test('measurement', executable('test_measurement', 'test_measurement.c', dependencies: [api_dep, cmocka],
+  link_args: '-Wl,--wrap=clock_now_ms'), suite: 'unit')
 test('expiry', executable('test_expiry', 'test_expiry.c', dependencies: [agent_dep, agents_dep, api_dep, cmocka]),
   suite: 'unit')
 test('full_disk', executable('test_full_disk', 'test_full_disk.c', dependencies: [agents_dep, api_dep, cmocka]),

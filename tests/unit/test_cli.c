@@ -471,7 +471,8 @@ static void test_status_reads_an_older_controller(void **state)
         "\"failover_ready\": {\"ready\": true, \"reason\": \"yes, unless\"},"
         "\"nodes\": [{\"name\": \"pg1\", \"role\": \"primary\", \"health\": \"up\"}]}";
     pgregent(world, EXIT_DONE, "status main");
-    expect_text(run.out.text, "main: primary is up on pg1\nprotected: yes, each commit waits for 1 standby\n"
+    expect_text(run.out.text, "main: may not be accepting writes: a controller of release 0.1.0 does not test that\n"
+                              "protected: yes, each commit waits for 1 standby\n"
                               "can fail over now: yes, unless\n");
     expect_text(run.out.text, "warning: paused: x\n");
 }

@@ -28,6 +28,7 @@ static void hang_up(struct contact *contact)
         agent_link_close(contact->link);
     }
     fields_release(&agent_status_schema, &contact->status);
+    contact->measurement = (struct measurement){0};
     contact->link = NULL;
     contact->is_asking = contact->has_answered = contact->status.is_full = false;
 }
@@ -61,6 +62,7 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     }
     contact->is_asking = contact->is_rejected = false;
     contact->has_answered = true;
+    measurement_end(&contact->measurement, true);
     contact->heard_ms = now;
 }
 
@@ -121,6 +123,8 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     for (size_t i = 0; i < sizeof urgent / sizeof urgent[0]; i++) {
         view = view << 1 | urgent[i];
     }
+    (void)measurement_is_due(&contact->measurement,
+                             STATUS_EVERY_MS); /* It is asked more often than callers need. */
     if (contact->is_asking && now - contact->asked_ms > SILENT_MS) {
         hang_up(contact);
         (void)snprintf(contact->trouble, sizeof contact->trouble, "its agent is connected, but silent");
@@ -139,6 +143,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
     contact->told_view = view;
     contact->told_peers = watch->peers;
     contact->asked_ms = now;
+    measurement_begin(&contact->measurement);
     const struct restore_state restore =
         restore_state_read(watch->host->memo(watch->host->data, core->cluster, RESTORE_MEMO));
     contact->due_ms = now + (restore.is_under_way && restore.confirmed ? ASK_IN_RESTORE_MS : STATUS_EVERY_MS);
@@ -251,7 +256,7 @@ static void tick(void *self, const struct core *core)
 
 static void report_agents(void *self, const struct core *core, struct reconciler_report *report)
 {
-    const struct watch *watch = self;
+    struct watch *watch = self;
     if (watch->is_active) {
         watch_report(watch, core, report);
         vip_report(watch, uv_now(watch->host->loop), report);

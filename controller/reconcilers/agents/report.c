@@ -279,7 +279,7 @@ bool watch_find_lockout(const struct watch *watch, const struct core *core, stru
     return true;
 }
 
-void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report)
+void watch_report(struct watch *watch, const struct core *core, struct reconciler_report *report)
 {
     struct kept_problem lockout;
     if (watch_find_lockout(watch, core, &lockout)) {
@@ -288,11 +288,16 @@ void watch_report(const struct watch *watch, const struct core *core, struct rec
     }
     report_findings(watch, report);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct contact *contact = &watch->contacts[i];
+        struct contact *contact = &watch->contacts[i];
         struct node_status status;
         if (*contact->name == '\0' || strcmp(contact->name, core->record.nodes[i].spec.name) != 0) {
             continue;
         }
+        (void)report_measurement(report,
+                                 (struct source){"agent", contact->name,
+                                                 PHRASE("the report of the agent of %s", contact->name),
+                                                 .is_explained = !contact->has_answered},
+                                 &contact->measurement);
         report_node_member(report, contact->name, "agent", show_agent(contact));
         report_gauge(report, "pgregent_agent_up", "1 if the leader reaches the node's agent.",
                      json_pack("{s:s}", "node", contact->name), contact->has_answered);

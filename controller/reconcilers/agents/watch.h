@@ -45,6 +45,7 @@ struct contact {
     /* Its last answer, which owns its JSON members. "discarded" is kept from an earlier one; NULL: none had it. */
     struct agent_status status;
     uint64_t status_asked_ms;
+    struct measurement measurement;
     struct expiry expiry;
     struct {                                    /* By uv_now(). */
         uint64_t pooler_ms, barrier_ms, vip_ms; /* They have had their state. */
@@ -95,7 +96,7 @@ void vip_tick(struct watch *watch, const struct core *core, uint64_t now_ms);
 void vip_report(const struct watch *watch, uint64_t now_ms, struct reconciler_report *report);
 
 /* report.c */
-void watch_report(const struct watch *watch, const struct core *core, struct reconciler_report *report);
+void watch_report(struct watch *watch, const struct core *core, struct reconciler_report *report);
 /* Would no standby be able to log in to a new primary? @ret_why then says why. */
 bool watch_find_lockout(const struct watch *watch, const struct core *core, struct kept_problem *ret_why);
 

@@ -60,10 +60,9 @@ static void on_looked(struct action *action, int code)
     struct watch *watch = action->data;
     const struct archive_gap *gap = &watch->progress.gap;
     executor_leave(action);
-    bool is_off = code == ERR_OK && watch->archiver.mode == ARCHIVE_OFF && watch->progress.segment_bytes == 0;
-    if (watch->epoch == action->record.committed_epoch) {
-        watch->due_ms = uv_now(watch->host->loop) + (is_off ? LOOK_WHEN_OFF_MS : LOOK_EVERY_MS);
-    }
+    watch->is_off =
+        code == ERR_OK && watch->archiver.mode == ARCHIVE_OFF && watch->progress.segment_bytes == 0;
+    measurement_end(&watch->measurement, code == ERR_OK && watch->epoch == action->record.committed_epoch);
     const json_t *memo = get_memo(watch);
     json_t *next = progress_write(&watch->progress);
     if (code != ERR_OK || watch->cluster[0] == '\0' || json_equal(next, memo == NULL ? json_null() : memo)) {
@@ -95,6 +94,7 @@ static bool can_look(const struct core *core)
 static void look(struct watch *watch, const struct core *core)
 {
     watch->is_busy = true;
+    measurement_begin(&watch->measurement);
     archive_look(watch, core, on_looked);
 }
 
@@ -105,30 +105,37 @@ static void tick(void *self, const struct core *core)
     if (watch->epoch != core->record.committed_epoch) {
         watch->epoch = core->record.committed_epoch;
         watch->epoch_since_ms = now;
-        watch->due_ms = now;
+        watch->measurement.is_wanted = true;
     }
     if (watch->examined[0] != '\0' && !can_look(core)) {
         watch->examined[0] = '\0'; /* A shutdown may kill its command. */
     }
-    if (!core->leads) {
-        watch->archiver.epoch = 0;
-    } else if (!watch->is_busy && now >= watch->due_ms && can_look(core)) {
+    if (!can_look(core)) {
+        measurement_drop(&watch->measurement);
+    } else if (measurement_is_due(&watch->measurement, watch->is_off ? LOOK_WHEN_OFF_MS : LOOK_EVERY_MS) &&
+               !watch->is_busy) {
         look(watch, core);
     }
 }
 
 static const struct archiver *current_archiver(const struct watch *watch, const struct core *core)
 {
-    return core->leads && watch->archiver.epoch != 0 && watch->archiver.epoch == core->record.committed_epoch
+    return measurement_is_current(&watch->measurement) &&
+                   watch->archiver.epoch == core->record.committed_epoch
                ? &watch->archiver
                : NULL;
 }
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    const struct watch *watch = self;
+    struct watch *watch = self;
     struct archive_progress progress;
     progress_read(core->record.adopted ? get_memo(watch) : NULL, &progress);
+    if (core->leads) {
+        (void)report_measurement(ret_report,
+                                 (struct source){.name = "archive", .what = "the check of WAL archiving"},
+                                 &watch->measurement);
+    }
     archive_report(core, &progress, current_archiver(watch, core), core->leads ? watch->trouble : "",
                    ret_report);
 }

@@ -31,7 +31,8 @@ struct watch {
     const struct reconciler_host *host;
     char cluster[NAME_SIZE]; /* Empty once the cluster is forgotten. */
     bool is_busy;            /* A look is under way, or the memo is being saved. */
-    uint64_t due_ms;         /* The next look; uv_now() */
+    bool is_off;             /* The primary does not archive. */
+    struct measurement measurement;
     uint32_t epoch;          /* The committed epoch, */
     uint64_t epoch_since_ms; /* and since when this controller has known it. */
     struct archiver archiver;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "base/clock.h"
 #include "base/memory.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/drift/adoption.h"
@@ -23,8 +24,7 @@ enum {
 
 struct waiter {
     struct waiter *next;
-    drift_cb done;             /* Either this, */
-    void (*looked)(void *ctx); /* or this. */
+    drift_cb done;
     void *ctx;
 };
 
@@ -32,11 +32,12 @@ struct watch {
     const struct reconciler_host *host;
     const char *cluster;
     uint64_t *started_ms; /* Of the last periodic look at any cluster. */
-    uint64_t looked_ms, due_ms;
+    struct measurement measurement;
+    uint64_t settled_ms; /* No periodic look begins before this. */
     uint32_t epoch;
     json_t *memo;  /* Of the settings. The reference keeps a later one from having its address. */
     json_t *drift; /* NULL: not known. */
-    bool is_looking, is_outdated;
+    bool is_outdated;
     /* A look that has begun may have missed a change, so whoever asks meanwhile waits for the next. */
     struct waiter *served, *waiting;
 };
@@ -47,11 +48,7 @@ static void answer(struct waiter **list, const json_t *drift)
     *list = NULL;
     while (waiter != NULL) {
         struct waiter *next = waiter->next;
-        if (waiter->done != NULL) {
-            waiter->done(waiter->ctx, drift);
-        } else {
-            waiter->looked(waiter->ctx);
-        }
+        waiter->done(waiter->ctx, drift);
         free(waiter);
         waiter = next;
     }
@@ -61,7 +58,8 @@ static void drop_result(struct watch *watch)
 {
     json_decref(watch->drift);
     watch->drift = NULL;
-    watch->is_outdated = true;
+    watch->is_outdated = watch->measurement.is_wanted = true;
+    measurement_drop(&watch->measurement);
 }
 
 static bool can_look(const struct core *core)
@@ -82,7 +80,7 @@ static void follow_cluster(struct watch *watch, const struct core *core)
     /* NOLINTNEXTLINE(performance-no-int-to-ptr): jansson has no reference to a constant. */
     watch->memo = json_incref((json_t *)(uintptr_t)memo);
     watch->epoch = core->record.epoch;
-    watch->due_ms = now + SETTLE_MS;
+    watch->settled_ms = now + SETTLE_MS;
 }
 
 /* The nodes differ on purpose while a version goes from one to the next. */
@@ -114,26 +112,31 @@ static void on_looked(void *ctx, struct cluster_snapshot *cluster)
     }
     answer(&watch->served, watch->epoch == cluster->record->epoch ? drift : NULL);
     json_decref(drift);
-    watch->is_looking = false;
+    measurement_end(&watch->measurement, !watch->is_outdated);
 }
 
 static void look(struct watch *watch, const struct core *core)
 {
-    watch->is_looking = true;
+    measurement_begin(&watch->measurement);
     watch->is_outdated = false;
-    watch->looked_ms = uv_now(watch->host->loop);
-    watch->due_ms = watch->looked_ms + EVERY_MS;
     watch->served = watch->waiting;
     watch->waiting = NULL;
     drift_look(watch->host->executor, core, json_object_size(settings_declaration(watch->memo)) > 0,
                on_looked, watch);
 }
 
-static bool rests(const struct watch *watch, uint64_t now)
+static bool rests(const struct watch *watch)
 {
-    const uint64_t age_ms = now - watch->looked_ms;
     return watch->drift != NULL && json_array_size(json_object_get(watch->drift, "not_compared")) == 0 &&
-           age_ms < REST_MS && age_ms < watch->host->quiet_ms(watch->host->data, watch->cluster);
+           clock_now_ms() - watch->measurement.began_ms <
+               watch->host->quiet_ms(watch->host->data, watch->cluster);
+}
+
+/* Without the primary a failover may be about to begin. */
+static bool must_wait(const struct watch *watch, const struct core *core)
+{
+    return (recheck_nodes(core) & NODE_BIT(core->record.primary)) == 0 || is_change_spreading(watch) ||
+           watch->host->is_other_recovering(watch->host->data, core);
 }
 
 static void tick(void *self, const struct core *core)
@@ -143,14 +146,13 @@ static void tick(void *self, const struct core *core)
     follow_cluster(watch, core);
     if (!can_look(core)) {
         answer(&watch->waiting, NULL);
-    } else if (!watch->is_looking && watch->waiting != NULL) {
+    } else if (!watch->measurement.is_running && watch->waiting != NULL) {
         look(watch, core);
-    } else if (!watch->is_looking && now >= watch->due_ms && now >= *watch->started_ms + LEAST_GAP_MS &&
-               !rests(watch, now)) {
-        /* Without the primary a failover may be about to begin. */
-        if ((recheck_nodes(core) & NODE_BIT(core->record.primary)) == 0 || is_change_spreading(watch) ||
-            watch->host->is_other_recovering(watch->host->data, core)) {
-            watch->due_ms = now + SETTLE_MS;
+    } else if (now >= watch->settled_ms &&
+               measurement_is_due(&watch->measurement, rests(watch) ? REST_MS : EVERY_MS) &&
+               (watch->measurement.asked_ms != 0 || now >= *watch->started_ms + LEAST_GAP_MS)) {
+        if (must_wait(watch, core)) {
+            watch->settled_ms = now + SETTLE_MS;
         } else {
             *watch->started_ms = now;
             look(watch, core);
@@ -158,28 +160,27 @@ static void tick(void *self, const struct core *core)
     }
 }
 
-static void add_waiter(struct watch *watch, const struct core *core, struct waiter waiter)
-{
-    waiter.next = watch->waiting;
-    watch->waiting = allocate_copy(&waiter, sizeof waiter);
-    tick(watch, core);
-}
-
 void drift_ask(void *self, const struct core *core, drift_cb done, void *ctx)
 {
-    add_waiter(self, core, (struct waiter){.done = done, .ctx = ctx});
-}
-
-static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
-{
-    add_waiter(self, core, (struct waiter){.looked = done, .ctx = ctx});
+    struct watch *watch = self;
+    watch->waiting = allocate_copy(&(struct waiter){watch->waiting, done, ctx}, sizeof(struct waiter));
+    tick(watch, core);
 }
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
     struct watch *watch = self;
     follow_cluster(watch, core); /* It may have changed since the last tick. */
-    if (watch->drift != NULL) {
+    if (!can_look(core)) {
+        return;
+    }
+    if (ret_report->since_ms != 0 && !record_is_recovering(&core->record)) {
+        watch->settled_ms = 0;
+        tick(watch, core);
+    }
+    const struct source source = {"drift", NULL, "the comparison of the nodes' settings",
+                                  .is_explained = must_wait(watch, core)};
+    if (report_measurement(ret_report, source, &watch->measurement)) {
         drift_report(watch->drift, watch->cluster, ret_report);
     }
 }
@@ -200,7 +201,7 @@ static void forget(void *self)
 
 static bool is_busy(const void *self)
 {
-    return ((const struct watch *)self)->is_looking;
+    return ((const struct watch *)self)->measurement.is_running;
 }
 
 static void close_watch(void *self)
@@ -214,7 +215,6 @@ const struct reconciler drift_reconciler = {.state_size = sizeof(struct watch),
                                             .open = open_watch,
                                             .tick = tick,
                                             .report = report,
-                                            .recheck = recheck,
                                             .forget = forget,
                                             .is_busy = is_busy,
                                             .close = close_watch};

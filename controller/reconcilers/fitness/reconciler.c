@@ -19,7 +19,10 @@
 
 #define MEMO "fitness"
 
-enum { PREPARE_MS = 1000 };
+enum {
+    PREPARE_MS = 1000,
+    LOGGED_LEEWAY_MS = 30000, /* An open web page must not fill a server's log. */
+};
 
 struct standby {
     char name[NAME_SIZE]; /* Empty: the slot is not judged. */
@@ -175,7 +178,7 @@ static void prepare_switchover(void *self, const struct core *core, void (*done)
         return;
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        watch->rehearsals[i].due_ms = 0;
+        watch->rehearsals[i].measurement.is_wanted = true;
     }
     struct waiter *waiter = allocate(sizeof *waiter);
     *waiter = (struct waiter){
@@ -187,7 +190,7 @@ static bool is_rehearsing(const struct watch *watch)
 {
     bool is = false;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        is |= watch->rehearsals[i].is_running;
+        is |= watch->rehearsals[i].measurement.is_running;
     }
     return is;
 }
@@ -256,7 +259,7 @@ static void attend(const struct reconciler_host *host, struct watch *watch, cons
     }
     if (name[0] != '\0' && may_rehearse(core, node, &status)) {
         rehearsal_tick(rehearsal, host->executor, core, node, host->quiet_ms(host->data, core->cluster));
-    } else if (!rehearsal->is_running && (name[0] == '\0' || !core->leads)) {
+    } else if (!rehearsal->measurement.is_running && (name[0] == '\0' || !core->leads)) {
         *rehearsal = (struct rehearsal){0};
     }
     timeouts_tick(&watch->timeouts[node], host->executor, core, node, &status);
@@ -271,7 +274,7 @@ static void forget(void *self)
     watch->is_active = false;
     (void)memset(watch->standbys, 0, sizeof watch->standbys);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        if (!watch->rehearsals[i].is_running) {
+        if (!watch->rehearsals[i].measurement.is_running) {
             watch->rehearsals[i] = (struct rehearsal){0};
         }
         if (!watch->timeouts[i].is_running) {
@@ -302,7 +305,18 @@ static void tick(void *self, const struct core *core)
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    (void)self;
+    struct watch *watch = self;
+    for (uint32_t i = 0; i < NODES_MAX; i++) {
+        struct measurement *rehearsed = &watch->rehearsals[i].measurement;
+        const char *name = watch->standbys[i].name;
+        if (measurement_is_scheduled(rehearsed)) {
+            (void)report_measurement(
+                ret_report,
+                (struct source){"standby", name, PHRASE("the test of standby %s", name), "failover",
+                                .leeway_ms = watch->rehearsals[i].is_logged ? LOGGED_LEEWAY_MS : 0},
+                rehearsed);
+        }
+    }
     fitness_report(core, ret_report);
 }
 

@@ -10,8 +10,7 @@
 
 enum {
     EVERY_MS = 5000,
-    LOGGED_EVERY_MS = 30000,
-    REST_MS = 25000, /* So much later in a cluster that is at rest. */
+    REST_MS = 30000, /* In a cluster that is at rest, and on a server that logs the statement. */
     CONFIRM_EVERY_MS = 1000,
     DEADLINE_MS = 3000,
     FAILURES_LEAST = 2,
@@ -52,14 +51,11 @@ static void conclude(struct action *action, int code)
     struct rehearsal *rehearsal = action->data;
     /* A lost connection or leadership says nothing about the standby that the probes do not say better. */
     const bool has_failed = code == ERR_REJECTED || code == ERR_REFUSED || code == ERR_TIMEOUT;
-    rehearsal->is_running = false;
     rehearsal->has_passed = code == ERR_OK;
     rehearsal->n_failures = has_failed ? rehearsal->n_failures + 1 : 0;
     (void)snprintf(rehearsal->failure, sizeof rehearsal->failure, "%s%.200s",
                    action->result.diverged ? "" : "its settings cannot be changed: ", action->result.text);
-    const bool is_settled = rehearsal->has_passed || rehearsal_has_failed(rehearsal);
-    const uint64_t every_ms = rehearsal->has_passed && rehearsal->is_logged ? LOGGED_EVERY_MS : EVERY_MS;
-    rehearsal->due_ms = uv_now(action->executor->options.loop) + (is_settled ? every_ms : CONFIRM_EVERY_MS);
+    measurement_end(&rehearsal->measurement, rehearsal->has_passed || rehearsal_has_failed(rehearsal));
     executor_leave(action);
 }
 
@@ -67,9 +63,11 @@ void rehearsal_tick(struct rehearsal *rehearsal, struct executor *executor, cons
                     uint32_t node, uint64_t quiet_ms)
 {
     const struct record *record = &core->record;
-    const bool rests =
-        rehearsal->has_passed && !rehearsal->is_logged && rehearsal->due_ms != 0 && quiet_ms > EVERY_MS;
-    if (rehearsal->is_running || uv_now(executor->options.loop) < rehearsal->due_ms + (rests ? REST_MS : 0)) {
+    const uint64_t every_ms = !rehearsal->has_passed
+                                  ? (rehearsal_has_failed(rehearsal) ? EVERY_MS : CONFIRM_EVERY_MS)
+                              : rehearsal->is_logged || quiet_ms > EVERY_MS ? REST_MS
+                                                                            : EVERY_MS;
+    if (!measurement_is_due(&rehearsal->measurement, every_ms)) {
         return;
     }
     const struct command command = {
@@ -80,7 +78,7 @@ void rehearsal_tick(struct rehearsal *rehearsal, struct executor *executor, cons
     action->is_leading = true;
     action->data = rehearsal;
     action->conclude = conclude;
-    rehearsal->is_running = true;
+    measurement_begin(&rehearsal->measurement);
     executor_enter(action);
 }
 

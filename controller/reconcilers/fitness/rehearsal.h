@@ -4,13 +4,13 @@
 #define FITNESS_REHEARSAL_H
 
 #include "controller/core/core.h"
+#include "controller/diagnosis/measurement.h"
 
 struct executor;
 
-/* Embedded by the caller, who keeps it while @is_running. All zero is due at once. */
+/* Embedded by the caller, who keeps it while it is running. All zero is due at once. */
 struct rehearsal {
-    bool is_running;
-    uint64_t due_ms;
+    struct measurement measurement;
     bool has_passed;     /* The last one. */
     unsigned n_failures; /* In a row. */
     char failure[TEXT_SIZE];

@@ -31,7 +31,6 @@ enum {
     /* After a promotion. The hooks wait for logins that are under way, and PgBouncer backs off after a failed one. */
     HOOKS_FIRST_MS = 1500,
     ROLE_RETRY_MS = 60000, /* Each refusal of the probe role stands in the primary's log. */
-    RECHECK_MAX_MS = 10000,
 };
 
 struct route {
@@ -42,19 +41,11 @@ struct route {
     struct attempt *attempt;     /* NULL: none is under way. */
     struct pg_session *standing; /* NULL: there is none, or @attempt has it. */
     uint64_t repeated_ms;        /* When that was last asked. */
-    uint64_t began_ms;           /* Of the newest login; 0: the next is due at once. */
-    uint64_t taken_ms;           /* When the attempt began that the verdict took last. */
+    struct measurement logins;   /* It has a result only while the verdict is confirmed. */
+    uint64_t began_ms;           /* Of the newest, by uv_now(). */
     bool is_role_refused, tries_role;
+    bool skips_role; /* In the next login only. */
     uint64_t role_due_ms;
-};
-
-/* A `pgregent check` that waits for fresh verdicts. */
-struct waiter {
-    struct waiter *next;
-    uint64_t since_ms;
-    uint32_t excused; /* A bit for each route that is closed because its host is off. */
-    void (*done)(void *ctx);
-    void *ctx;
 };
 
 /* Of all clusters together. */
@@ -76,10 +67,20 @@ struct watch {
     unsigned n_frontends, n_routes; /* The direct route comes after the frontends. */
     struct route routes[FRONTENDS_MAX + 1];
     struct path_verdict verdicts[FRONTENDS_MAX + 1];
-    struct waiter *waiters;
 };
 
 /* --- Attempts */
+
+/* A failure that is not confirmed yet leaves the route unknown, unless clients would only go on to another host. */
+static void end_login(struct route *route)
+{
+    const bool is_settled = verdict_is_settled(route->verdict);
+    measurement_end(&route->logins, is_settled);
+    if (!is_settled && route->verdict->outcome.state == PATH_WORKING &&
+        (route->is_direct || route->verdict->last != PATH_CLOSED)) {
+        measurement_drop(&route->logins);
+    }
+}
 
 static void on_direct_outcome(void *data, const struct path_outcome *outcome)
 {
@@ -87,12 +88,13 @@ static void on_direct_outcome(void *data, const struct path_outcome *outcome)
     const struct watch *watch = route->watch;
     enum path_state before = route->verdict->outcome.state;
     route->attempt = NULL;
-    route->taken_ms = route->began_ms;
     if (outcome->state == PATH_UNTESTABLE) { /* It raises no alarm, so it needs no confirmation. */
         *route->verdict = (struct path_verdict){.outcome = *outcome, .last = outcome->state};
+        end_login(route);
         return;
     }
     verdict_take(route->verdict, outcome, route->began_ms, uv_now(watch->loop), watch->patience_ms);
+    end_login(route);
     enum path_state state = route->verdict->outcome.state;
     if (!watch->leads || state == before) {
         return;
@@ -127,7 +129,7 @@ static void on_repeated(void *data, const struct path_outcome *outcome)
 {
     struct route *route = data;
     route->attempt = NULL;
-    route->began_ms = outcome == NULL ? 0 : route->began_ms;
+    route->logins.is_wanted |= outcome == NULL;
 }
 
 static void on_outcome(void *data, const struct path_outcome *outcome)
@@ -139,16 +141,17 @@ static void on_outcome(void *data, const struct path_outcome *outcome)
     if (outcome == NULL) {
         route->is_role_refused = true;
         route->role_due_ms = now + ROLE_RETRY_MS;
-        route->began_ms = 0;
+        measurement_end(&route->logins, false);
+        route->logins.is_wanted = route->skips_role = true;
         return;
     }
     if (outcome->state != PATH_WORKING) {
         end_rest_everywhere(watch);
     }
     route->is_role_refused &= !route->tries_role;
-    route->taken_ms = route->began_ms;
     enum path_state before = route->verdict->outcome.state;
     verdict_take(route->verdict, outcome, route->began_ms, now, watch->patience_ms);
+    end_login(route);
     enum path_state state = route->verdict->outcome.state;
     if (!watch->leads || state == before) {
         return;
@@ -178,7 +181,8 @@ static void hang_up(struct route *route)
         attempt_cancel(route->attempt);
     }
     route->attempt = NULL;
-    route->began_ms = 0;
+    measurement_end(&route->logins, false);
+    route->logins.is_wanted = true;
 }
 
 static bool is_pooled_route_failing(const struct watch *watch)
@@ -190,7 +194,7 @@ static bool is_pooled_route_failing(const struct watch *watch)
     return is;
 }
 
-static bool is_due(const struct paths *paths, const struct route *route, uint64_t now)
+static bool is_due(const struct paths *paths, struct route *route)
 {
     uint64_t every_ms = (uint64_t)paths->n_frontends * PER_FRONTEND_MS;
     every_ms = every_ms < EVERY_MS ? EVERY_MS : every_ms;
@@ -205,20 +209,20 @@ static bool is_due(const struct paths *paths, const struct route *route, uint64_
     } else if (route->is_direct && !is_pooled_route_failing(route->watch)) {
         every_ms *= DIRECT_FACTOR;
     }
-    return route->attempt == NULL && (route->began_ms == 0 || now - route->began_ms >= every_ms);
+    return measurement_is_due(&route->logins, every_ms) && route->attempt == NULL;
 }
 
 static void attend_standing(struct route *route, const struct record *record)
 {
     const struct watch *watch = route->watch;
     const uint64_t now = uv_now(watch->loop);
-    if (!watch->is_at_rest || is_due(watch->paths, route, now)) {
+    if (!watch->is_at_rest || is_due(watch->paths, route)) {
         close_standing(route);
     } else if (route->standing != NULL && now - route->repeated_ms >= EVERY_MS) {
         route->repeated_ms = now;
         route->attempt =
             attempt_repeat(&watch->host->executor->options, record, &route->standing, on_repeated, route);
-        route->began_ms = route->attempt == NULL ? 0 : route->began_ms;
+        route->logins.is_wanted |= route->attempt == NULL;
     }
 }
 
@@ -227,17 +231,18 @@ static void start_attempts(struct watch *watch, const struct record *record)
 {
     struct paths *paths = watch->paths;
     uint64_t now = uv_now(watch->loop);
-    unsigned n_started = 0;
-    if (paths->started_ms == now) {
-        return;
-    }
+    const bool waits =
+        paths->started_ms == now || (watch->is_recovering && now - watch->since_ms < HOOKS_FIRST_MS);
+    unsigned n_started = waits ? PER_TICK_MAX : 0;
     for (struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
         struct path_outcome failure;
-        if (!is_due(paths, route, now) || ++n_started > PER_TICK_MAX) {
+        if (!is_due(paths, route) || ++n_started > PER_TICK_MAX) {
             continue;
         }
         route->began_ms = route->repeated_ms = paths->started_ms = now;
-        route->tries_role = now >= route->role_due_ms;
+        route->tries_role = !route->skips_role && (now >= route->role_due_ms || route->logins.asked_ms != 0);
+        route->skips_role = false;
+        measurement_begin(&route->logins);
         const struct executor_options *options = &watch->host->executor->options;
         attempt_cb cb = route->is_direct ? on_direct_outcome : on_outcome;
         route->attempt = route->is_direct ? attempt_start_direct(options, record, cb, route, &failure)
@@ -249,57 +254,6 @@ static void start_attempts(struct watch *watch, const struct record *record)
                    strcmp(route->verdict->outcome.user, PROBE_ROLE) == 0) {
             attempt_keep_session(route->attempt, &route->standing);
         }
-    }
-}
-
-/* --- `pgregent check` */
-
-static bool is_fresh(const struct watch *watch, const struct waiter *waiter)
-{
-    bool is = true;
-    for (const struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
-        is &= (waiter->excused >> (route - watch->routes) & 1) != 0 ||
-              (route->taken_ms >= waiter->since_ms && verdict_is_settled(route->verdict));
-    }
-    return is;
-}
-
-static void release_waiters(struct watch *watch, bool releases_all)
-{
-    for (struct waiter **at = &watch->waiters; *at != NULL;) {
-        struct waiter *waiter = *at;
-        if (releases_all || is_fresh(watch, waiter) ||
-            uv_now(watch->loop) - waiter->since_ms >= RECHECK_MAX_MS) {
-            *at = waiter->next;
-            waiter->done(waiter->ctx);
-            free(waiter);
-        } else {
-            at = &waiter->next;
-        }
-    }
-}
-
-static void recheck(void *self, const struct core *core, void (*done)(void *ctx), void *ctx)
-{
-    struct watch *watch = self;
-    if (!watch->is_active) {
-        done(ctx);
-        return;
-    }
-    struct waiter *waiter = allocate(sizeof *waiter);
-    *waiter =
-        (struct waiter){.next = watch->waiters, .since_ms = uv_now(watch->loop), .done = done, .ctx = ctx};
-    watch->waiters = waiter;
-    for (struct route *route = watch->routes; route < watch->routes + watch->n_routes; route++) {
-        /* `init` and `join` name a pooler after its host's node. */
-        const uint32_t node = route->is_direct ? NO_NODE : record_find(&core->record, route->spec.name);
-        if (node != NO_NODE && core_host_is_silent(core, node) &&
-            route->verdict->outcome.state == PATH_CLOSED) {
-            waiter->excused |= 1U << (route - watch->routes);
-            continue;
-        }
-        hang_up(route);
-        route->role_due_ms = 0;
     }
 }
 
@@ -316,7 +270,6 @@ static void forget(void *self)
     for (unsigned i = 0; i < watch->n_routes; i++) {
         hang_up(&watch->routes[i]);
     }
-    release_waiters(watch, true);
 }
 
 /* Only a cluster from `init` has the probe role. */
@@ -392,6 +345,7 @@ static void follow_cluster(struct watch *watch, const struct core *core, const s
         verdict_forgive(&watch->verdicts[i]);
         if (is_elected && watch->verdicts[i].outcome.state != PATH_WORKING) {
             watch->verdicts[i] = (struct path_verdict){0};
+            measurement_drop(&watch->routes[i].logins);
         }
     }
     watch->is_at_rest = !is_recovering && core->waiting.id == 0 && core->stopping == 0 &&
@@ -417,18 +371,28 @@ static void tick(void *self, const struct core *core)
     for (unsigned i = 0; i < watch->n_frontends; i++) {
         attend_standing(&watch->routes[i], &core->record);
     }
-    if (!watch->is_recovering || uv_now(watch->loop) - watch->since_ms >= HOOKS_FIRST_MS) {
-        start_attempts(watch, &core->record);
-    }
-    release_waiters(watch, false);
+    start_attempts(watch, &core->record);
 }
 
 /* --- The rest of the interface */
 
+static struct source name_source(const struct core *core, const struct route *route)
+{
+    if (route->is_direct) {
+        return (struct source){.name = "direct_route", .verdict = "writes"};
+    }
+    /* `init` and `join` name a pooler after its host's node. */
+    const uint32_t node = record_find(&core->record, route->spec.name);
+    return (struct source){.name = "pooler",
+                           .subject = route->spec.name,
+                           .verdict = "writes",
+                           .is_explained = node != NO_NODE && core_host_is_silent(core, node)};
+}
+
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    static const struct path_verdict pending[FRONTENDS_MAX + 1];
-    const struct watch *watch = self;
+    struct path_verdict verdicts[FRONTENDS_MAX + 1] = {0};
+    struct watch *watch = self;
     if (!is_in_charge(watch, core)) {
         return;
     }
@@ -436,10 +400,15 @@ static void report(void *self, const struct core *core, struct reconciler_report
     bool is_known = is_current(watch, &core->record) && watch->leads == core->leads;
     bool is_role_refused = false;
     for (unsigned i = 0; is_known && i < watch->n_routes; i++) {
-        is_role_refused |= watch->routes[i].is_role_refused;
+        struct route *route = &watch->routes[i];
+        struct source source = name_source(core, route);
+        source.what = route->is_direct ? "the test of the direct route"
+                                       : PHRASE("the test of pooler %s", route->spec.name);
+        (void)report_measurement(ret_report, source, &route->logins);
+        verdicts[i] = measurement_has_expired(&route->logins) ? verdicts[i] : watch->verdicts[i];
+        is_role_refused |= route->is_role_refused;
     }
     const struct settings *settings = &core->record.settings;
-    const struct path_verdict *verdicts = is_known ? watch->verdicts : pending;
     if (settings->n_frontends > 0) {
         path_report(core, verdicts, is_role_refused, ret_report);
     }
@@ -460,6 +429,5 @@ const struct reconciler path_reconciler = {.state_size = sizeof(struct watch),
                                            .tick = tick,
                                            .hear = hear,
                                            .report = report,
-                                           .recheck = recheck,
                                            .forget = forget,
                                            .close = forget};

@@ -159,15 +159,6 @@ static void compose_hint(const struct core *core, const struct path_outcome *out
     (void)snprintf(ret_hint, LINE_SIZE, "%s", hint);
 }
 
-/* `init` names a frontend after its node, whose agent says why it is closed. That reconciler has reported before. */
-static bool is_explained_by_agent(const struct reconciler_report *report, const char *name)
-{
-    const json_t *pooler =
-        json_object_get(json_object_get(json_object_get(report->nodes, name), "agent"), "pooler");
-    const char *state = json_string_value(json_object_get(pooler, "state"));
-    return state != NULL && strcmp(state, "open") != 0;
-}
-
 static void report_frontend(const struct core *core, const char *name, const struct path_outcome *outcome,
                             bool is_error, struct reconciler_report *report)
 {
@@ -186,17 +177,9 @@ static void report_frontend(const struct core *core, const char *name, const str
     }
     enum report_level level = is_error ? REPORT_ERROR : REPORT_WARNING;
     const char *cause = outcome->state == PATH_REFUSING ? detail : outcome->detail;
-    bool is_explained = outcome->state == PATH_CLOSED && is_explained_by_agent(report, name);
-    if (is_explained) {
-        (void)snprintf(hint, sizeof hint, "\"pgregent status %s\" has the reason from its agent.",
-                       core->cluster);
-    }
     struct problem problem = {kinds[outcome->state].code, name, message, cause, hint};
     report_finding(report, level, problem);
-    if (is_error || !is_explained) {
-        problem.hint = is_explained ? NULL : hint;
-        problem_list_add(report->problems, level, NULL, problem);
-    }
+    problem_list_add(report->problems, level, NULL, problem);
 }
 
 static void report_refused_role(struct reconciler_report *report)

@@ -38,6 +38,7 @@ struct watch {
     uint64_t worker_seen_ms;
     bool is_outdated; /* The primary's slots have changed since its view, and the memo waits for the next. */
     struct slots_round *round; /* Under way; NULL: none. */
+    struct measurement measurement;
     struct pace pace;
     char failure[TEXT_SIZE]; /* Of the last round. */
 };
@@ -216,6 +217,7 @@ static void conclude_round(struct action *action, int code)
     (void)snprintf(watch->failure, sizeof watch->failure, "%s", failure);
     watch->seen_ms = round->is_changing ? 0 : watch->seen_ms;
     watch->is_outdated &= watch->due_ms == 0; /* This round began before the change. */
+    measurement_end(&watch->measurement, code == ERR_OK || failure[0] != '\0');
     watch->round = NULL;
     free(round);
     executor_leave(action);
@@ -234,6 +236,7 @@ static void start_round(struct cluster *cluster, const struct core *core, uint32
     round->data = cluster;
     round->on_view = on_view;
     cluster->watches[node].round = round;
+    measurement_begin(&cluster->watches[node].measurement);
     cluster->n_users++;
     executor_enter_term(executor, core->term);
     struct action *action = action_new(executor, record, &command, run_slots_round);
@@ -408,7 +411,9 @@ static void tick(void *self, const struct core *core)
         if ((usable & NODE_BIT(i)) == 0) {
             watch->due_ms = 1; /* As soon as it can be, but nothing waits for that. */
             watch->is_outdated = false;
-        } else if (watch->round == NULL && !cluster->is_saving && watch->due_ms <= now_ms(cluster)) {
+            measurement_drop(&watch->measurement);
+        } else if ((measurement_is_due(&watch->measurement, EVERY_MS) || watch->due_ms <= now_ms(cluster)) &&
+                   watch->round == NULL && !cluster->is_saving) {
             watch->due_ms = now_ms(cluster) + (cluster->is_watched ? WATCHED_EVERY_MS : EVERY_MS);
             start_round(cluster, core, i);
         }
@@ -507,7 +512,7 @@ static bool take_request(void *self, const struct core *core, const struct reque
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
 {
-    const struct cluster *cluster = find_cluster(self, core);
+    struct cluster *cluster = find_cluster(self, core);
     struct carried carried;
     struct slots_world world;
     if (cluster == NULL) {
@@ -520,7 +525,11 @@ static void report(void *self, const struct core *core, struct reconciler_report
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         char message[TEXT_SIZE];
         const char *name = core->record.nodes[i].spec.name;
-        if (cluster->watches[i].failure[0] != '\0') {
+        const struct source source = {.name = "slots",
+                                      .subject = name,
+                                      .what = PHRASE("the check of the replication slots on %s", name)};
+        if (*name != '\0' && report_measurement(ret_report, source, &cluster->watches[i].measurement) &&
+            cluster->watches[i].failure[0] != '\0') {
             (void)snprintf(message, sizeof message, "cannot maintain the replication slots on %s", name);
             problem_list_add(ret_report->problems, REPORT_WARNING, name,
                              PROBLEM(.code = REASON_SLOT_COPY_FAILED, .subject = name, .message = message,

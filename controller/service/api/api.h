@@ -72,8 +72,6 @@ struct api_source {
     /* Likewise, only at the leader. */
     void (*save_memo)(void *data, const char *cluster, const char *name, json_t *value, api_reply_cb done,
                       void *ctx);
-    /* Let them look again, for the findings of that report. May be NULL. */
-    void (*recheck)(void *data, const struct core *core, void (*done)(void *ctx), void *ctx);
     /* Compare the nodes' configurations now; only at the leader. @drift is borrowed, and NULL if that is not possible.
      * May be NULL. */
     void (*drift)(void *data, const struct core *core, void (*done)(void *ctx, const json_t *drift),

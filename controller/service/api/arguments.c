@@ -32,6 +32,7 @@ static const struct argument_type types[] = {
     {"confirmed", ARGUMENT_BOOLEAN, 0},
     {"deadline", ARGUMENT_DURATION, 0},
     {"dry_run", ARGUMENT_BOOLEAN, 0},
+    {"fresh", ARGUMENT_BOOLEAN, 0},
     {"event", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"every", ARGUMENT_DURATION, 0},
     {"file", ARGUMENT_TEXT, FILE_NAME_MAX},

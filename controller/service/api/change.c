@@ -439,9 +439,8 @@ static const struct core *find_with_same_frontends(const struct exchange *exchan
     return is_same ? core : NULL;
 }
 
-static void on_rechecked(void *ctx)
+static void on_rechecked(struct exchange *exchange)
 {
-    struct exchange *exchange = ctx;
     const struct core *core = find_with_same_frontends(exchange);
     if (core != NULL) {
         json_t *findings = json_object_get(exchange->report, "findings");
@@ -465,10 +464,9 @@ static void on_checked(void *ctx, const struct finding *findings, unsigned n)
         (void)json_array_append_new(list, finding_encode(&finding));
     }
     exchange->report = json_pack("{s:s, s:o}", "cluster", exchange->cluster, "findings", list);
-    const struct api_source *source = &exchange->api->source;
-    const struct core *core = find_with_same_frontends(exchange);
-    if (core != NULL && source->recheck != NULL) {
-        source->recheck(source->data, core, on_rechecked, exchange);
+    enum { PATIENCE_MS = 10000 };
+    if (find_with_same_frontends(exchange) != NULL) {
+        refresh_then(exchange, clock_now_ms() - exchange->since_ms, PATIENCE_MS, on_rechecked);
     } else {
         on_rechecked(exchange);
     }
@@ -482,6 +480,7 @@ void change_preflight(struct exchange *exchange)
     } else if (!take_specification(exchange)) {
         return;
     }
+    exchange->since_ms = clock_now_ms();
     exchange->api->source.check(exchange->api->source.data, exchange->spec, on_checked, exchange);
 }
 

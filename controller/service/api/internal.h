@@ -41,6 +41,7 @@ struct exchange {
     json_t *body; /* Owns call.body if that was taken out of a JSON object. */
     api_answer_cb done;
     void *ctx;
+    uint64_t since_ms; /* It has asked for measurements from then or later; 0: it has not. */
 
     /* Of settings.c. */
     json_t *declaration;   /* NULL: the settings stay as they are. */
@@ -180,8 +181,10 @@ json_t *show_poolers(const struct api_source *source, const struct core *core);
 json_t *member_name(const struct api_source *source, uint32_t id);
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft);
 
-/* The one answer to "can it fail over now?" for status, explain and metrics. */
-void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret);
+/* refresh.c: has the measurements of the exchange's cluster, or of all, repeated if they are older than @age_ms. Calls @done
+ * once, within @patience_ms. The cluster may be gone by then. */
+void refresh_then(struct exchange *exchange, uint64_t age_ms, uint64_t patience_ms,
+                  void (*done)(struct exchange *exchange));
 
 /* As it was last accepted, though a recovery may delay its effect. For free(). */
 struct spec *specification_in_force(const struct record *record);
@@ -190,14 +193,15 @@ struct spec *specification_in_force(const struct record *record);
 char *specification_text(const struct api_source *source, const struct core *core,
                          char ret_revision[REVISION_SIZE]);
 
-/* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). */
-json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges);
+/* The answer to GET /v1/clusters/{cluster}. @gauges: as for reports_merge(). @since_ms: that of the exchange. */
+json_t *show_cluster(struct api *api, const struct core *core, uint64_t since_ms, json_t *gauges);
 
 /* sites.c: adds the member "sites" and its gauges, if the cluster has sites. */
 void sites_report(const struct diagnosis_input *input, struct reconciler_report *report);
 
 /* For report_release(). */
-void reports_collect(const struct api_source *source, const struct core *core, struct reconciler_report *ret);
+void reports_collect(const struct api_source *source, const struct core *core, uint64_t since_ms,
+                     struct reconciler_report *ret);
 /* Is the cluster stopped on purpose, or on its way there or back? */
 bool reports_show_stop(const struct core *core, const struct reconciler_report *report);
 /* Adds the reconcilers' members to @cluster. Unless @gauges is NULL, their gauges are added to that object, grouped by
@@ -223,7 +227,6 @@ void section_apply(struct exchange *exchange);
 /* --- Handlers, by file. */
 
 void view_clusters(struct exchange *exchange);
-void view_cluster(struct exchange *exchange);
 void view_explanation(struct exchange *exchange);
 void view_specification(struct exchange *exchange);
 void view_drift(struct exchange *exchange);

@@ -6,6 +6,7 @@
 
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "cluster/verdicts.h"
 #include "controller/core/sites.h"
 #include "controller/service/api/feed_internal.h"
 #include "controller/service/api/internal.h"
@@ -81,13 +82,6 @@ static double last_failover_seconds(const struct record *record)
     return (double)began_ms / 1e3;
 }
 
-static bool is_ready(const struct api_source *source, const struct core *core)
-{
-    struct readiness readiness;
-    cluster_readiness(source, core, &readiness);
-    return readiness.is_ready;
-}
-
 static void write_clusters(FILE *out, const struct api_source *source, const struct core *const *cores,
                            unsigned n)
 {
@@ -100,8 +94,6 @@ static void write_clusters(FILE *out, const struct api_source *source, const str
         (void)record;                                                                                        \
     }
 
-    METRIC("pgregent_failover_ready",
-           "1: if the primary fails now, it can be replaced without losing a commit.", is_ready(source, core))
     METRIC("pgregent_epoch", "Current epoch; it increases with every change of primary.", record->epoch)
     METRIC("pgregent_recovering", "1: a failover or switchover is under way.", record_is_recovering(record))
     METRIC("pgregent_last_recovery", "Number of the last failover or switchover.", record->recovery.id)
@@ -183,18 +175,42 @@ static int judge_path(const json_t *status)
     return json_is_true(accepted) && strcmp(state, "working") == 0 ? 1 : -1;
 }
 
+static void write_verdicts(FILE *out, const json_t *statuses)
+{
+    write_help(out, "pgregent_verdict",
+               "1 for the state that pgregent status gives each verdict, and 0 for the others.");
+    JSON_EACH (status, statuses) {
+        for (const char *const *subject = verdict_subjects; *subject != NULL; subject++) {
+            const json_t *verdict = json_object_get(json_object_get(status, "verdicts"), *subject);
+            for (const char *const *state = verdict_states; *state != NULL; state++) {
+                (void)fprintf(out, "pgregent_verdict{cluster=\"%s\",verdict=\"%s\",state=\"%s\"} %d\n",
+                              json_text_at(status, "cluster"), *subject, *state,
+                              json_text_is(verdict, "state", *state));
+            }
+        }
+    }
+}
+
 /* These come from the status itself, so that an alert and `pgregent status` agree. */
 static void write_statuses(FILE *out, struct api *api, const struct core *const *cores, unsigned n)
 {
     json_t *statuses = json_array(), *gauges = json_object();
     write_help(out, "pgregent_problems", "Problems that pgregent status lists, by level.");
     for (unsigned i = 0; i < n; i++) {
-        json_t *status = show_cluster(api, cores[i], gauges);
+        json_t *status = show_cluster(api, cores[i], 0, gauges);
         (void)fprintf(out, "pgregent_problems{cluster=\"%s\",level=\"error\"} %u\n", cores[i]->cluster,
                       count_problems(status, "error"));
         (void)fprintf(out, "pgregent_problems{cluster=\"%s\",level=\"warning\"} %u\n", cores[i]->cluster,
                       count_problems(status, "warning"));
         (void)json_array_append_new(statuses, status == NULL ? json_null() : status);
+    }
+    write_verdicts(out, statuses);
+    write_help(out, "pgregent_failover_ready",
+               "1: if the primary fails now, it can be replaced without losing a commit.");
+    for (unsigned i = 0; i < n; i++) {
+        const json_t *readiness = json_object_get(json_array_get(statuses, i), "failover_ready");
+        (void)fprintf(out, "pgregent_failover_ready{cluster=\"%s\"} %d\n", cores[i]->cluster,
+                      json_is_true(json_object_get(readiness, "ready")));
     }
     write_help(out, "pgregent_writes_accepted", "1: the primary can commit. Absent while that is unknown.");
     for (unsigned i = 0; i < n; i++) {

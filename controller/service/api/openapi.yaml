@@ -140,6 +140,9 @@ paths:
       operationId: listClusters
       summary: The status of all clusters.
       x-certificate-role: any
+      parameters:
+        - &fresh {name: fresh, in: query, schema: {type: boolean},
+                  description: "Repeat old measurements first, and wait up to 1.5 s for them."}
       responses:
         "200":
           description: One status for each cluster.
@@ -150,7 +153,7 @@ paths:
       operationId: getCluster
       summary: The status of a cluster.
       x-certificate-role: any
-      parameters: [*cluster]
+      parameters: [*cluster, *fresh]
       responses:
         "200":
           description: The status.
@@ -1074,7 +1077,7 @@ components:
     Cluster:
       type: object
       required: [cluster, epoch, committed_epoch, phase, primary, leader, term, rule, failover_ready, nodes, hooks,
-                 recovery, warnings, writes, busy, pause, problems, controllers, poolers]
+                 recovery, warnings, writes, busy, pause, problems, controllers, poolers, verdicts, measurements]
       properties:
         cluster: {type: string}
         epoch: {type: integer, description: It rises with each attempt at a failover or switchover.}
@@ -1127,6 +1130,34 @@ components:
         shutdown: {$ref: "#/components/schemas/Shutdown"}
         settings: {$ref: "#/components/schemas/SettingsProgress"}
         passwords: {$ref: "#/components/schemas/Passwords"}
+        verdicts:
+          type: object
+          description: The first three lines of `pgregent status`.
+          required: [writes, protection, failover]
+          properties:
+            writes: {$ref: "#/components/schemas/Verdict"}
+            protection: {$ref: "#/components/schemas/Verdict"}
+            failover: {$ref: "#/components/schemas/Verdict"}
+        measurements: {type: array, items: {$ref: "#/components/schemas/Measurement"}}
+
+    Verdict:
+      type: object
+      required: [state, reason]
+      properties:
+        state: {type: string, enum: ["yes", partly, "no", unknown]}
+        reason: {type: string}
+
+    Measurement:
+      type: object
+      required: [source, subject, description, state, time, expires, verdict]
+      properties:
+        source: {type: string, description: "Such as check, pooler or agent. Later releases may add more."}
+        subject: {$ref: "#/components/schemas/Text"}
+        description: {type: string}
+        state: {type: string, enum: [current, unknown]}
+        time: {$ref: "#/components/schemas/Time"}
+        expires: {$ref: "#/components/schemas/Time"}
+        verdict: {type: string, nullable: true, description: The member of `verdicts` that rests on it.}
 
     Node:
       type: object
@@ -1237,6 +1268,7 @@ components:
       required: [accepted, reason, synchronous_standby_names, acks]
       properties:
         accepted: {type: boolean, nullable: true}
+        open_sessions_commit: {type: boolean, description: "New sessions fail, but those that are open may commit."}
         reason: {type: string, nullable: true, description: "Why not, or why that is unknown."}
         since: {$ref: "#/components/schemas/Time"}
         synchronous_standby_names: {$ref: "#/components/schemas/Text"}
@@ -1305,6 +1337,7 @@ components:
         message: {type: string}
         detail: {$ref: "#/components/schemas/Text"}
         hint: {$ref: "#/components/schemas/Text"}
+        measured: {$ref: "#/components/schemas/Time"}
         cause:
           type: object
           nullable: true

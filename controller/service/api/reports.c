@@ -7,9 +7,11 @@
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
-void reports_collect(const struct api_source *source, const struct core *core, struct reconciler_report *ret)
+void reports_collect(const struct api_source *source, const struct core *core, uint64_t since_ms,
+                     struct reconciler_report *ret)
 {
     report_init(ret);
+    ret->since_ms = since_ms;
     if (source->report != NULL) {
         source->report(source->data, core, ret);
     }
@@ -50,6 +52,7 @@ void reports_merge(const struct core *core, const struct reconciler_report *repo
     if (reports_show_stop(core, report)) {
         show_as_stopped(core, cluster, json_object_get(report->members, "shutdown"));
     }
+    (void)json_object_set(cluster, "measurements", report->measurements);
     /* A reconciler cannot replace a released member. */
     (void)json_object_update_missing(cluster, report->members);
     JSON_EACH (node, nodes) {
@@ -68,7 +71,7 @@ void reports_merge(const struct core *core, const struct reconciler_report *repo
 void reports_add_findings(const struct api_source *source, const struct core *core, json_t *findings)
 {
     struct reconciler_report report;
-    reports_collect(source, core, &report);
+    reports_collect(source, core, 0, &report);
     (void)json_array_extend(findings, report.findings);
     report_release(&report);
 }

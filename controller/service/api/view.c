@@ -5,8 +5,10 @@
 #include <string.h>
 
 #include "base/json_each.h"
+#include "base/json_stream.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
+#include "cluster/verdicts.h"
 #include "controller/core/hold.h"
 #include "controller/core/sites.h"
 #include "controller/service/api/internal.h"
@@ -95,18 +97,14 @@ static json_t *show_last_hooks(const struct api_source *source, const struct rec
 }
 
 /* No check of the controllers can see this, because they may not read the standbys' passfile. */
-static void consider_lockout(const struct api_source *source, const struct core *core,
-                             struct readiness *readiness)
+static void consider_lockout(const struct reconciler_report *report, struct readiness *readiness)
 {
-    struct reconciler_report report;
-    reports_collect(source, core, &report);
-    JSON_EACH (element, report.problems) {
+    JSON_EACH (element, report->problems) {
         const struct problem problem = problem_decode(element);
         if (strcmp(problem.code, REASON_REPLICATION_LOGIN_FAILS) == 0) {
             readiness_set_obstacle(readiness, READINESS_LIMITED, problem);
         }
     }
-    report_release(&report);
 }
 
 /* A leader that wakes from a stall takes a moment to learn that it was replaced. */
@@ -120,7 +118,8 @@ static void read_raft(const struct api_source *source, struct raftlog_status *re
     }
 }
 
-void cluster_readiness(const struct api_source *source, const struct core *core, struct readiness *ret)
+static void read_readiness(const struct api_source *source, const struct core *core,
+                           const struct reconciler_report *report, struct readiness *ret)
 {
     (void)memset(ret, 0, sizeof *ret);
     if (source->readiness != NULL) {
@@ -136,7 +135,7 @@ void cluster_readiness(const struct api_source *source, const struct core *core,
             PROBLEM(.code = REASON_NO_LEADER, .message = "the controllers have no leader"));
     }
     if (ret->is_ready) {
-        consider_lockout(source, core, ret);
+        consider_lockout(report, ret);
     }
 }
 
@@ -176,16 +175,16 @@ static json_t *show_pause(const struct core *core)
 static json_t *show_writes(const struct writes *writes)
 {
     bool is_known = writes->has_setting;
-    return json_pack("{s:o, s:o, s:o, s:o, s:o}", "accepted",
-                     writes->state == WRITES_UNKNOWN ? json_null()
-                                                     : json_boolean(writes->state == WRITES_ACCEPTED),
-                     "reason", SHOW_TEXT(writes->reason), "since", show_time(writes->since_ms),
-                     "synchronous_standby_names",
-                     is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
-                     is_known ? json_integer(writes->acks) : json_null());
+    return json_pack(
+        "{s:b, s:o, s:o, s:o, s:o, s:o}", "open_sessions_commit", writes->spares_sessions, "accepted",
+        writes->state == WRITES_UNKNOWN ? json_null() : json_boolean(writes->state == WRITES_ACCEPTED),
+        "reason", SHOW_TEXT(writes->reason), "since", show_time(writes->since_ms),
+        "synchronous_standby_names",
+        is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
+        is_known ? json_integer(writes->acks) : json_null());
 }
 
-json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
+json_t *show_cluster(struct api *api, const struct core *core, uint64_t since_ms, json_t *gauges)
 {
     const struct api_source *source = &api->source;
     const struct record *record = &core->record;
@@ -196,10 +195,10 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     struct members members;
     struct reconciler_report report;
     read_raft(source, &raft);
-    cluster_readiness(source, core, &readiness);
+    reports_collect(source, core, since_ms, &report);
+    read_readiness(source, core, &report, &readiness);
     writes_judge(core, &writes);
     read_members(source, &members);
-    reports_collect(source, core, &report);
     const json_t *takeover = read_memo(source, core->cluster, TAKEOVER_MEMO);
     const struct diagnosis_input input = {.core = core,
                                           .raft = &raft,
@@ -224,6 +223,7 @@ json_t *show_cluster(struct api *api, const struct core *core, json_t *gauges)
     (void)json_object_set_new(cluster, "poolers", show_poolers(source, core));
     sites_report(&input, &report);
     reports_merge(core, &report, cluster, gauges);
+    (void)json_object_set_new(cluster, "verdicts", verdicts_judge(cluster));
     report_release(&report);
     return cluster;
 }
@@ -232,7 +232,7 @@ json_t *show_causes(struct api *api, const struct core *core, const json_t *find
 {
     struct members members;
     read_members(&api->source, &members);
-    json_t *cluster = show_cluster(api, core, NULL);
+    json_t *cluster = show_cluster(api, core, 0, NULL);
     json_t *causes = findings_group(&(struct diagnosis_input){.core = core, .members = &members},
                                     json_object_get(cluster, "problems"), findings);
     json_decref(cluster);
@@ -241,19 +241,21 @@ json_t *show_causes(struct api *api, const struct core *core, const json_t *find
 
 char *api_describe(struct api *api, const struct core *core)
 {
-    json_t *json = show_cluster(api, core, NULL);
+    json_t *json = show_cluster(api, core, 0, NULL);
     char *text = json == NULL ? NULL : json_dumps(json, JSON_COMPACT);
     json_decref(json);
     return text;
 }
 
-void view_cluster(struct exchange *exchange)
+static void answer_cluster(struct exchange *exchange)
 {
-    const struct core *core = exchange_cluster(exchange);
-    answer_json(exchange, 200, show_cluster(exchange->api, core, NULL));
+    if (exchange_has_cluster(exchange)) {
+        answer_json(exchange, 200,
+                    show_cluster(exchange->api, exchange_cluster(exchange), exchange->since_ms, NULL));
+    }
 }
 
-void view_clusters(struct exchange *exchange)
+static void answer_clusters(struct exchange *exchange)
 {
     const struct core *cores[CLUSTERS_SHOWN_MAX];
     const struct api_source *source = &exchange->api->source;
@@ -263,9 +265,26 @@ void view_clusters(struct exchange *exchange)
     }
     json_t *clusters = json_array();
     for (unsigned i = 0; i < n && i < CLUSTERS_SHOWN_MAX; i++) {
-        (void)json_array_append_new(clusters, show_cluster(exchange->api, cores[i], NULL));
+        (void)json_array_append_new(clusters,
+                                    show_cluster(exchange->api, cores[i], exchange->since_ms, NULL));
     }
     answer_json(exchange, 200, clusters);
+}
+
+void view_clusters(struct exchange *exchange)
+{
+    enum { FRESH_MS = 7000, PER_CLUSTER_MS = 1000, PATIENCE_MS = 1500 };
+    const struct api_source *source = &exchange->api->source;
+    const struct core *cores[CLUSTERS_SHOWN_MAX];
+    const bool is_one = *exchange->cluster != '\0';
+    const uint64_t round_ms =
+        is_one ? 0 : (uint64_t)source->clusters(source->data, cores, CLUSTERS_SHOWN_MAX) * PER_CLUSTER_MS;
+    if (argument_is_true(exchange, "fresh")) {
+        refresh_then(exchange, round_ms > FRESH_MS ? round_ms : FRESH_MS, PATIENCE_MS,
+                     is_one ? answer_cluster : answer_clusters);
+    } else {
+        (is_one ? answer_cluster : answer_clusters)(exchange);
+    }
 }
 
 /* What each controller says of each node. */
@@ -313,17 +332,17 @@ static json_t *show_prices(const struct core *core)
 void view_explanation(struct exchange *exchange)
 {
     const struct core *core = exchange_cluster(exchange);
-    struct readiness readiness;
-    cluster_readiness(&exchange->api->source, core, &readiness);
-    json_t *ready = show_ready(&readiness), *price = show_price(core, NO_NODE);
+    json_t *cluster = show_cluster(exchange->api, core, 0, NULL), *price = show_price(core, NO_NODE);
     answer_json(exchange, 200,
-                json_pack("{s:s, s:s, s:o, s:o, s:b, s:o, s:O, s:O, s:o, s:o}", "cluster", core->cluster,
-                          "phase", phase_of(core, readiness.is_ready), "reason", SHOW_TEXT(core->reason),
+                json_pack("{s:s, s:s, s:o, s:o, s:b, s:O, s:O, s:O, s:o, s:o}", "cluster", core->cluster,
+                          "phase", json_text_at(cluster, "phase"), "reason", SHOW_TEXT(core->reason),
                           "problem", show_problem(core_reason(core)), "waiting", core_is_waiting(core),
-                          "failover_ready", ready, "forced_failover_loses", json_object_get(price, "loses"),
-                          "forced_failover_keeps", json_object_get(price, "keeps"), "forced_failover_to",
-                          show_prices(core), "evidence", show_evidence(exchange->api, core)));
+                          "failover_ready", json_object_get(cluster, "failover_ready"),
+                          "forced_failover_loses", json_object_get(price, "loses"), "forced_failover_keeps",
+                          json_object_get(price, "keeps"), "forced_failover_to", show_prices(core),
+                          "evidence", show_evidence(exchange->api, core)));
     json_decref(price);
+    json_decref(cluster);
 }
 
 void view_specification(struct exchange *exchange)

@@ -201,17 +201,8 @@ static void report(void *data, const struct core *core, struct reconciler_report
 {
     const struct api_parts *parts = data;
     if (!parts->membership->is_stopping) {
+        monitor_report(parts->monitor, core, ret_report);
         reconcilers_report(parts->reconcilers, core, ret_report);
-    }
-}
-
-static void recheck(void *data, const struct core *core, void (*done)(void *ctx), void *ctx)
-{
-    const struct api_parts *parts = data;
-    if (parts->membership->is_stopping) {
-        done(ctx);
-    } else {
-        reconcilers_recheck(parts->reconcilers, core, done, ctx);
     }
 }
 
@@ -349,7 +340,6 @@ struct api_source api_source_of(struct api_parts *parts)
                                .report = report,
                                .memo = get_memo,
                                .save_memo = save_memo,
-                               .recheck = recheck,
                                .drift = find_drift,
                                .order_backups = order_backups,
                                .request = request,

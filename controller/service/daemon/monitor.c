@@ -13,6 +13,7 @@
 #include "cluster/reasons.h"
 #include "controller/act/action/engine.h"
 #include "controller/act/executor/executor.h"
+#include "controller/diagnosis/quorum.h"
 #include "health/health.h"
 
 enum {
@@ -30,20 +31,22 @@ enum {
     SLOW_CHECK_MS =
         3000, /* The next one waits so long for its end. A node that hangs must not hold up all. */
     REST_MAX_MS =
-        1000, /* After a check, for as long as it took. A round of 32 clusters must end before it is stale. */
-    STALE_MS = 60000,
-    OVERDUE_MS =
-        45000, /* Well above the longest interval, or some check would always run during a failover. */
+        1000, /* After a check, for as long as it took. A round of 32 clusters must end within the grace. */
+    GRACE_MS = 50000,
+    /* So late, a check runs even without the primary, or while another cluster fails over. */
+    WITHOUT_PRIMARY_MS = 20000,
+    OVERDUE_MS = 35000,
+    PEER_LEEWAY_MS =
+        HOOKS_EVERY_MS,      /* The other controllers are asked only for what they have put off at rest. */
     CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
 };
 
 /* One of the two periodic checks of a cluster. */
 struct job {
-    bool is_running;
-    uint64_t started_ms, due_ms;
-    bool may_rest;       /* Nothing has changed since it was started, and nothing needs watching. */
-    uint64_t current_ms; /* When it ended, or last rested; 0: there is no result. */
-    uint32_t epoch;      /* In which it was started. */
+    struct measurement measurement;
+    bool is_failing; /* It has found something serious. */
+    bool is_watched; /* Or something else that must not rest. */
+    uint32_t epoch;  /* In which it was started. */
     struct problems problems;
 };
 
@@ -59,7 +62,7 @@ struct watch {
     struct trial_login logins[NODES_MAX];
     struct report {
         uint32_t from_id;
-        uint64_t at_ms;
+        struct measurement measurement;
         struct peer_problem problem;
     } reports[RAFTLOG_MEMBERS_MAX];
 };
@@ -112,7 +115,8 @@ static const struct finding *find_own_problem(const struct watch *watch, bool *r
     return NULL;
 }
 
-static void tell_peers(const struct watch *watch)
+/* With @asks, they check at once and answer. */
+static void tell_peers(const struct watch *watch, bool asks)
 {
     const struct monitor_options *options = &watch->monitor->options;
     struct kept_problem kept = {0};
@@ -132,8 +136,8 @@ static void tell_peers(const struct watch *watch)
     raftlog_status(options->membership->raftlog, &raft);
     for (unsigned i = 0; i < raft.n_peers; i++) {
         (void)peers_send(options->peers, raft.peers[i].member.id,
-                         json_pack("{s:s, s:s, s:b, s:o, s:s, s:o}", "kind", "check-report", "cluster",
-                                   watch->cluster, "blocks", blocks, "text",
+                         json_pack("{s:s, s:b, s:s, s:b, s:o, s:s, s:o}", "kind", "check-report", "asks",
+                                   asks, "cluster", watch->cluster, "blocks", blocks, "text",
                                    fields_encode_text(text, sizeof text), "node",
                                    finding == NULL ? "" : finding->node, "problem",
                                    problem_encode(problem_borrow(&kept))));
@@ -151,10 +155,17 @@ void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json)
     struct report *report = &watch->reports[0]; /* The sender's, or else the oldest. */
     for (unsigned i = 1; i < RAFTLOG_MEMBERS_MAX && report->from_id != from_id; i++) {
         struct report *other = &watch->reports[i];
-        report = other->from_id == from_id || other->at_ms < report->at_ms ? other : report;
+        report = other->from_id == from_id || other->measurement.taken_ms < report->measurement.taken_ms
+                     ? other
+                     : report;
     }
     report->from_id = from_id;
-    report->at_ms = clock_now_ms();
+    measurement_begin(&report->measurement);
+    measurement_end(&report->measurement, true);
+    report->measurement.grace_ms = GRACE_MS;
+    if (json_is_true(json_object_get(json, "asks"))) {
+        monitor_hurry(monitor, cluster);
+    }
     report->problem.blocks = json_is_true(json_object_get(json, "blocks"));
     const char *node = json_string_value(json_object_get(json, "node"));
     (void)snprintf(report->problem.node, sizeof report->problem.node, "%s", node == NULL ? "" : node);
@@ -218,37 +229,32 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
         options->membership->is_stopping ? NULL : clusters_find(options->clusters, watch->cluster);
     struct lane *lane = job == &watch->nodes ? &watch->monitor->nodes : &watch->monitor->hooks;
     if (lane->running == job) {
-        const uint64_t now_ms = clock_now_ms(), took_ms = now_ms - job->started_ms;
+        const uint64_t now_ms = clock_now_ms(), took_ms = now_ms - job->measurement.began_ms;
         lane->rested_ms = now_ms + (took_ms < REST_MAX_MS ? took_ms : REST_MAX_MS);
         lane->running = NULL;
     }
-    job->is_running = false;
-    if (!is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n)) {
-        job->due_ms = 0;
-        job->may_rest = false;
-        return NULL;
-    }
-    return core;
+    const bool is_void =
+        !is_steady(core) || core->record.epoch != job->epoch || check_was_interrupted(findings, n);
+    measurement_end(&job->measurement, !is_void);
+    job->measurement.is_wanted |= is_void;
+    return is_void ? NULL : core;
 }
 
 /* Takes over @problems. */
 static void keep_result(struct watch *watch, struct job *job, struct problems problems)
 {
+    job->is_failing = job->is_watched = false;
     for (unsigned i = 0; i < problems.n; i++) {
+        job->is_failing |= is_serious(&problems.list[i]);
         /* A hook's warning may be about a route that it has just corrected. */
-        job->may_rest &=
-            job == &watch->hooks ? problems.list[i].level == FINDING_OK : !is_serious(&problems.list[i]);
-        if (is_serious(&problems.list[i]) && job->due_ms > job->started_ms + RETRY_MS) {
-            job->due_ms = job->started_ms + RETRY_MS;
-        }
+        job->is_watched |= job == &watch->hooks && problems.list[i].level != FINDING_OK;
     }
     if (watch->monitor->options.membership->is_leader) {
         log_changes(watch, &job->problems, &problems);
     }
     free(job->problems.list);
     job->problems = problems;
-    job->current_ms = clock_now_ms();
-    tell_peers(watch);
+    tell_peers(watch, false);
 }
 
 static void on_nodes_checked(void *data, const struct finding *findings, unsigned n)
@@ -267,13 +273,11 @@ static void on_nodes_checked(void *data, const struct finding *findings, unsigne
         silent |= node == NO_NODE ? 0 : NODE_BIT(node);
         if (node == NO_NODE || (watch->silent & NODE_BIT(node)) != 0) {
             problems.list[problems.n++] = findings[i];
-        } else {
-            watch->nodes.due_ms = clock_now_ms() + RETRY_MS;
-            watch->nodes.may_rest = false;
         }
     }
     watch->silent = silent;
     keep_result(watch, &watch->nodes, problems);
+    watch->nodes.is_failing |= silent != 0;
 }
 
 static void on_hooks_checked(void *data, const struct finding *findings, unsigned n)
@@ -288,14 +292,11 @@ static void on_hooks_checked(void *data, const struct finding *findings, unsigne
 
 /* --- Schedule */
 
-/* @rest_ms: for how long after its start the job may rest. */
-static void rest(struct job *job, uint64_t quiet_ms, uint64_t rest_ms)
+/* A result lasts for @rest_ms if the cluster has been quiet since its check began. */
+static bool is_due(struct job *job, uint64_t every_ms, uint64_t quiet_ms, uint64_t rest_ms)
 {
-    const uint64_t now_ms = clock_now_ms(), age_ms = now_ms - job->started_ms;
-    job->may_rest &= age_ms < quiet_ms && age_ms < rest_ms;
-    if (job->may_rest && !job->is_running) {
-        job->current_ms = now_ms;
-    }
+    const bool rests = !job->is_watched && clock_now_ms() - job->measurement.began_ms < quiet_ms;
+    return measurement_is_due(&job->measurement, job->is_failing ? RETRY_MS : rests ? rest_ms : every_ms);
 }
 
 /* An agent watches a guarded pooler, and the test of the path ends the rest when one fails. Nothing but its hook
@@ -310,19 +311,16 @@ static bool are_frontends_watched(const struct executor *executor, const struct 
     return are;
 }
 
-static bool start_job(struct job *job, struct lane *lane, const struct core *core, bool has_changed,
-                      uint64_t every_ms)
+static bool start_job(struct job *job, struct lane *lane, const struct core *core)
 {
     uint64_t now_ms = clock_now_ms();
     uint64_t gap_ms = lane->running != NULL ? SLOW_CHECK_MS : LEAST_GAP_MS;
-    if (job->is_running || now_ms < lane->started_ms + gap_ms || now_ms < lane->rested_ms ||
-        ((now_ms < job->due_ms || job->may_rest) && !has_changed)) {
+    if (now_ms < lane->started_ms + gap_ms || now_ms < lane->rested_ms) {
         return false;
     }
-    job->is_running = job->may_rest = true;
-    job->started_ms = lane->started_ms = now_ms;
+    measurement_begin(&job->measurement);
+    lane->started_ms = now_ms;
     lane->running = job;
-    job->due_ms = now_ms + every_ms;
     job->epoch = core->record.epoch;
     return true;
 }
@@ -340,9 +338,38 @@ static nodeset find_streaming(const struct core *core, nodeset nodes)
     return streaming;
 }
 
-static bool is_result_older(const struct watch *watch, uint64_t age_ms)
+static bool is_late(const struct watch *watch, uint64_t by_ms)
 {
-    return watch->nodes.current_ms == 0 || clock_now_ms() - watch->nodes.current_ms > age_ms;
+    const struct measurement *it = &watch->nodes.measurement;
+    return it->taken_ms == 0 || clock_now_ms() > it->due_ms + by_ms;
+}
+
+/* Without the primary a failover may be about to begin, and must not compete for WAL senders or locks. */
+static bool is_primary_up(const struct core *core)
+{
+    return (recheck_nodes(core) & NODE_BIT(core->record.primary)) != 0;
+}
+
+/* They are busy until a recovery is closed, and while a switchover is being prepared. */
+static bool may_check_hooks(const struct core *core)
+{
+    return is_primary_up(core) && !record_is_recovering(&core->record) && core->waiting.id == 0;
+}
+
+static void ask_peers(struct watch *watch)
+{
+    bool asks = false;
+    for (struct report *report = watch->reports; report < watch->reports + RAFTLOG_MEMBERS_MAX; report++) {
+        if (report->from_id != 0 && measurement_is_due(&report->measurement, FOLLOWER_REST_MS) &&
+            report->measurement.is_wanted) {
+            measurement_begin(&report->measurement);
+            measurement_end(&report->measurement, false); /* The message may get lost. */
+            asks = true;
+        }
+    }
+    if (asks) {
+        tell_peers(watch, true);
+    }
 }
 
 static void attend(struct watch *watch, const struct core *core)
@@ -350,29 +377,26 @@ static void attend(struct watch *watch, const struct core *core)
     struct monitor *monitor = watch->monitor;
     const struct monitor_options *options = &monitor->options;
     nodeset nodes = recheck_nodes(core), streaming = find_streaming(core, nodes);
-    /* Without the primary a failover may be about to begin, and must not compete for WAL senders or locks. */
-    bool is_primary_up = (nodes & NODE_BIT(core->record.primary)) != 0;
-    bool has_changed =
+    watch->nodes.measurement.is_wanted |=
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
-    const uint64_t quiet_ms = has_changed ? 0 : health_quiet_ms(options->health, core->cluster);
-    rest(&watch->nodes, quiet_ms, core->leads ? NODES_REST_MS : FOLLOWER_REST_MS);
-    rest(&watch->hooks, quiet_ms, are_frontends_watched(options->executor, core) ? HOOKS_REST_MS : 0);
+    const uint64_t quiet_ms = health_quiet_ms(options->health, core->cluster);
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
     every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
-    if ((is_primary_up || (is_result_older(watch, STALE_MS / 2) && nodes != 0)) &&
-        start_job(&watch->nodes, &monitor->nodes, core, has_changed, every_ms)) {
+    if (is_due(&watch->nodes, every_ms, quiet_ms, core->leads ? NODES_REST_MS : FOLLOWER_REST_MS) &&
+        (is_primary_up(core) || (is_late(watch, WITHOUT_PRIMARY_MS) && nodes != 0)) &&
+        start_job(&watch->nodes, &monitor->nodes, core)) {
         watch->version = core->record.version;
         watch->checked = nodes;
         watch->streaming = streaming;
         executor_recheck(options->executor, core, watch->logins, on_nodes_checked, watch);
     }
-    /* The hooks are busy until a recovery is closed, and while a switchover is being prepared. */
-    bool are_hooks_idle = !record_is_recovering(&core->record) && core->waiting.id == 0;
-    if (is_primary_up && are_hooks_idle &&
-        start_job(&watch->hooks, &monitor->hooks, core, false, HOOKS_EVERY_MS) &&
+    const uint64_t rest_ms = are_frontends_watched(options->executor, core) ? HOOKS_REST_MS : HOOKS_EVERY_MS;
+    if (may_check_hooks(core) && is_due(&watch->hooks, HOOKS_EVERY_MS, quiet_ms, rest_ms) &&
+        start_job(&watch->hooks, &monitor->hooks, core) &&
         !executor_recheck_hooks(options->executor, core, on_hooks_checked, watch)) {
         on_hooks_checked(watch, NULL, 0);
     }
+    ask_peers(watch);
 }
 
 static void drop_forgotten(struct monitor *monitor)
@@ -380,7 +404,8 @@ static void drop_forgotten(struct monitor *monitor)
     for (struct watch **at = &monitor->watches; *at != NULL;) {
         struct watch *watch = *at;
         const struct core *core = clusters_find(monitor->options.clusters, watch->cluster);
-        if ((core == NULL || !core->record.adopted) && !watch->nodes.is_running && !watch->hooks.is_running) {
+        if ((core == NULL || !core->record.adopted) && !watch->nodes.measurement.is_running &&
+            !watch->hooks.measurement.is_running) {
             *at = watch->next;
             free_watch(watch);
         } else {
@@ -405,12 +430,13 @@ void monitor_tick(struct monitor *monitor)
         if (watch == NULL) {
             watch = allocate(sizeof *watch);
             watch->monitor = monitor;
+            watch->nodes.measurement.grace_ms = watch->hooks.measurement.grace_ms = GRACE_MS;
             watch->next = monitor->watches;
             monitor->watches = watch;
             (void)snprintf(watch->cluster, sizeof watch->cluster, "%s", core->cluster);
         }
         /* The clusters share the controller, and often their hosts. */
-        bool is_overdue = is_result_older(watch, OVERDUE_MS) && !record_is_recovering(&core->record);
+        bool is_overdue = is_late(watch, OVERDUE_MS) && !record_is_recovering(&core->record);
         if (is_overdue || !clusters_are_recovering(options->clusters, core)) {
             attend(watch, core);
         }
@@ -421,8 +447,7 @@ void monitor_hurry(struct monitor *monitor, const char *cluster)
 {
     struct watch *watch = find_watch(monitor, cluster);
     if (watch != NULL) {
-        watch->nodes.due_ms = watch->hooks.due_ms = 0;
-        watch->nodes.may_rest = watch->hooks.may_rest = false;
+        watch->nodes.measurement.is_wanted = watch->hooks.measurement.is_wanted = true;
     }
 }
 
@@ -458,14 +483,53 @@ const struct finding *monitor_find_problem(const struct monitor *monitor, const 
     return NULL;
 }
 
-static bool is_connected(const struct raftlog_status *raft, uint32_t id)
+/* NULL: it is not connected. */
+static const char *find_peer(const struct raftlog_status *raft, uint32_t id)
 {
     for (unsigned i = 0; i < raft->n_peers; i++) {
-        if (raft->peers[i].member.id == id) {
-            return raft->peers[i].connected;
+        if (raft->peers[i].member.id == id && peer_is_up(raft, &raft->peers[i])) {
+            return raft->peers[i].member.name;
         }
     }
-    return false;
+    return NULL;
+}
+
+void monitor_report(struct monitor *monitor, const struct core *core, struct reconciler_report *report)
+{
+    struct watch *watch = find_watch(monitor, core->cluster);
+    if (watch == NULL || !is_steady(core)) {
+        return;
+    }
+    (void)report_measurement(report,
+                             (struct source){"check", NULL, "the check of the nodes", "failover",
+                                             .is_explained = !is_primary_up(core)},
+                             &watch->nodes.measurement);
+    (void)report_measurement(report,
+                             (struct source){"hooks", NULL, "the check of the hooks", .verdict = "failover"},
+                             &watch->hooks.measurement);
+    struct raftlog_status raft;
+    raftlog_status(monitor->options.membership->raftlog, &raft);
+    for (struct report *it = watch->reports; it < watch->reports + RAFTLOG_MEMBERS_MAX; it++) {
+        const char *name = find_peer(&raft, it->from_id);
+        if (name != NULL) {
+            /* A controller of an earlier release does not answer when it is asked. */
+            (void)report_measurement(
+                report,
+                (struct source){"controller", name, PHRASE("the check by controller %s", name),
+                                .leeway_ms = PEER_LEEWAY_MS,
+                                .is_explained = !is_primary_up(core) || core->format < 5},
+                &it->measurement);
+        }
+    }
+    report_date_problems(report, json_array_size(report->measurements));
+}
+
+static struct problems current_problems(const struct job *job)
+{
+    struct problems problems =
+        measurement_is_current(&job->measurement) ? job->problems : (struct problems){0};
+    problems.measured_ms = job->measurement.taken_ms;
+    return problems;
 }
 
 void monitor_readiness(const struct monitor *monitor, const struct core *core,
@@ -484,14 +548,13 @@ void monitor_readiness(const struct monitor *monitor, const struct core *core,
         }
     }
     if (watch != NULL) {
-        uint64_t now_ms = clock_now_ms();
-        input.is_checked = watch->nodes.current_ms != 0 && now_ms - watch->nodes.current_ms < STALE_MS;
-        input.nodes = watch->nodes.problems;
-        input.hooks = watch->hooks.problems;
+        input.is_checked = measurement_is_current(&watch->nodes.measurement);
+        input.nodes = current_problems(&watch->nodes);
+        input.hooks = current_problems(&watch->hooks);
         for (unsigned i = 0; i < RAFTLOG_MEMBERS_MAX; i++) {
             const struct report *report = &watch->reports[i];
-            if (report->problem.problem.message[0] != '\0' && now_ms - report->at_ms < STALE_MS &&
-                is_connected(&raft, report->from_id)) {
+            if (report->problem.problem.message[0] != '\0' && measurement_is_current(&report->measurement) &&
+                find_peer(&raft, report->from_id) != NULL) {
                 peer_problems[input.n_peer_problems++] = &report->problem;
             }
         }

@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "controller/diagnosis/check/readiness.h"
+#include "controller/reconcilers/report.h"
 #include "controller/service/daemon/clusters.h"
 #include "controller/service/daemon/peers.h"
 
@@ -31,6 +32,9 @@ void monitor_free(struct monitor *monitor);
 
 void monitor_readiness(const struct monitor *monitor, const struct core *core,
                        struct readiness *ret_readiness);
+
+/* Adds the measurements on which that rests. */
+void monitor_report(struct monitor *monitor, const struct core *core, struct reconciler_report *report);
 
 /* The first problem of @node with one of @effects in the last check, or NULL. Valid until the next check ends. */
 const struct finding *monitor_find_problem(const struct monitor *monitor, const struct core *core,

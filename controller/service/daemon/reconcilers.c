@@ -169,7 +169,9 @@ void reconcilers_report(struct reconcilers *reconcilers, const struct core *core
     void *const *selves = need_states(reconcilers, core);
     for (unsigned i = 0; i < RECONCILER_NR; i++) {
         if (all[i]->report != NULL) {
+            const size_t first = json_array_size(report->measurements);
             all[i]->report(selves[i], core, report);
+            report_date_problems(report, first);
         }
     }
 }
@@ -199,21 +201,6 @@ void reconcilers_prepare_switchover(struct reconcilers *reconcilers, const struc
         if (all[i]->prepare_switchover != NULL) {
             preparation->pending++;
             all[i]->prepare_switchover(selves[i], core, on_prepared, preparation);
-        }
-    }
-    on_prepared(preparation);
-}
-
-void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *core, void (*done)(void *ctx),
-                         void *ctx)
-{
-    void *const *selves = need_states(reconcilers, core);
-    struct preparation *preparation = allocate(sizeof *preparation);
-    *preparation = (struct preparation){.pending = 1, .done = done, .ctx = ctx};
-    for (unsigned i = 0; i < RECONCILER_NR; i++) {
-        if (all[i]->recheck != NULL) {
-            preparation->pending++;
-            all[i]->recheck(selves[i], core, on_prepared, preparation);
         }
     }
     on_prepared(preparation);

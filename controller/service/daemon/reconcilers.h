@@ -58,8 +58,4 @@ bool reconcilers_take_request(struct reconcilers *reconcilers, const struct core
 void reconcilers_find_drift(struct reconcilers *reconcilers, const struct core *core,
                             void (*done)(void *ctx, const json_t *drift), void *ctx);
 
-/* Calls @done once, when the findings of every reconciler are fresh. */
-void reconcilers_recheck(struct reconcilers *reconcilers, const struct core *core, void (*done)(void *ctx),
-                         void *ctx);
-
 #endif

@@ -194,23 +194,6 @@ static void test_a_controller_without_a_leader_only_doubts(void **state)
     expect(VERDICTS(IS(CLOSED), IS(CLOSED), IS(CLOSED)), "unknown", "www");
 }
 
-static void test_a_pooler_that_its_agent_has_closed_is_not_reported_twice(void **state)
-{
-    (void)state;
-    struct reconciler_report report;
-    core = (struct core){
-        .leads = true,
-        .record.settings = {.n_frontends = FRONTENDS, .frontends = {{.name = "db1"}, {.name = "db2"}}}};
-    report_init(&report);
-    report_node_member(&report, "db1", "agent", json_pack("{s:{s:s}}", "pooler", "state", "closed"));
-    report_node_member(&report, "db2", "agent", json_pack("{s:{s:s}}", "pooler", "state", "open"));
-    path_report(&core, VERDICTS(IS(CLOSED), IS(CLOSED), IS(WORKING)), false, &report);
-    assert_int_equal(json_array_size(report.problems), 1);
-    assert_non_null(
-        strstr(json_string_value(json_object_get(json_array_get(report.problems, 0), "message")), "db2"));
-    report_release(&report);
-}
-
 static void test_the_reason_stays_short_with_the_most_frontends(void **state)
 {
     (void)state;
@@ -262,7 +245,6 @@ int main(void)
         cmocka_unit_test(test_the_cluster_is_judged_by_its_worst_frontend),
         cmocka_unit_test(test_a_new_leader_or_primary_claims_nothing_against_its_first_results),
         cmocka_unit_test(test_a_controller_without_a_leader_only_doubts),
-        cmocka_unit_test(test_a_pooler_that_its_agent_has_closed_is_not_reported_twice),
         cmocka_unit_test(test_the_reason_stays_short_with_the_most_frontends),
         cmocka_unit_test(test_the_direct_route_raises_no_alarm_for_a_role_that_is_not_admitted),
     };
