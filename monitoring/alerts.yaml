@@ -48,22 +48,34 @@ groups:
   - name: pgregent-clusters
     rules:
       - alert: PgregentWritesBlocked
-        expr: max by (job, cluster) (pgregent_writes_accepted and on (job, instance) pgregent_leader == 1) == 0
+        expr: >-
+          max by (job, cluster) (pgregent_verdict{verdict="writes",state="no"}
+          and on (job, instance) pgregent_leader == 1) == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: Cluster {{ $labels.cluster }} cannot commit
+          summary: Cluster {{ $labels.cluster }} accepts no writes
           description: Run "pgregent status {{ $labels.cluster }}" for the cause.
 
       - alert: PgregentClientsCannotWrite
         expr: >-
-          max by (job, cluster) ((pgregent_path_working unless pgregent_writes_accepted == 0)
-          and on (job, instance) pgregent_leader == 1) == 0
+          max by (job, cluster) (pgregent_verdict{verdict="writes",state="partly"}
+          and on (job, instance) pgregent_leader == 1) == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: Clients of {{ $labels.cluster }} cannot write through its poolers
-          description: The primary is up. Run "pgregent status {{ $labels.cluster }}" for the pooler and the cause.
+          summary: Some clients of {{ $labels.cluster }} cannot write
+          description: The primary is up. Run "pgregent status {{ $labels.cluster }}" for the route and the cause.
+
+      - alert: PgregentWritesUnknown
+        expr: >-
+          max by (job, cluster) (pgregent_verdict{verdict="writes",state="unknown"}
+          and on (job, instance) pgregent_leader == 1) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: pgregent cannot tell whether clients of {{ $labels.cluster }} can write
+          description: Run "pgregent status {{ $labels.cluster }}" for the reason.
 
       - alert: PgregentPoolerDown
         expr: >-
@@ -92,7 +104,7 @@ groups:
 
       - alert: PgregentCannotFailOver
         expr: >-
-          max by (job, cluster) (pgregent_failover_ready + pgregent_paused
+          max by (job, cluster) ((pgregent_verdict{verdict="failover",state="yes"} + ignoring (verdict, state) pgregent_paused)
           and on (job, instance) pgregent_leader == 1) == 0
         for: 5m
         labels: {severity: warning}

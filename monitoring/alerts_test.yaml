@@ -87,8 +87,10 @@ tests:
     input_series:
       - series: pgregent_leader{job="pgregent",instance="c1"}
         values: 1x12
-      - series: pgregent_writes_accepted{job="pgregent",instance="c1",cluster="main"}
-        values: 1x9 0x2
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="writes",state="no"}
+        values: 0x9 1x2
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="sound",verdict="writes",state="yes"}
+        values: 1x12
     alert_rule_test:
       - {eval_time: 10m, alertname: PgregentWritesBlocked}
       - eval_time: 10m30s
@@ -96,23 +98,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: pgregent, cluster: main}
             exp_annotations:
-              summary: Cluster main cannot commit
+              summary: Cluster main accepts no writes
               description: Run "pgregent status main" for the cause.
 
-  # The primary of "down" cannot commit, which PgregentWritesBlocked reports.
   - name: PgregentClientsCannotWrite
     interval: 1m
     input_series:
       - series: pgregent_leader{job="pgregent",instance="c1"}
         values: 1x12
-      - series: pgregent_writes_accepted{job="pgregent",instance="c1",cluster="main"}
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="writes",state="partly"}
+        values: 0x9 1x2
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="sound",verdict="writes",state="yes"}
         values: 1x12
-      - series: pgregent_path_working{job="pgregent",instance="c1",cluster="main"}
-        values: 1x9 0x2
-      - series: pgregent_writes_accepted{job="pgregent",instance="c1",cluster="down"}
-        values: 1x9 0x2
-      - series: pgregent_path_working{job="pgregent",instance="c1",cluster="down"}
-        values: 1x9 0x2
     alert_rule_test:
       - {eval_time: 10m, alertname: PgregentClientsCannotWrite}
       - eval_time: 10m30s
@@ -120,8 +117,27 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: pgregent, cluster: main}
             exp_annotations:
-              summary: Clients of main cannot write through its poolers
-              description: The primary is up. Run "pgregent status main" for the pooler and the cause.
+              summary: Some clients of main cannot write
+              description: The primary is up. Run "pgregent status main" for the route and the cause.
+
+  - name: PgregentWritesUnknown
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x17
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="writes",state="unknown"}
+        values: 0x9 1x7
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="sound",verdict="writes",state="yes"}
+        values: 1x17
+    alert_rule_test:
+      - {eval_time: 14m30s, alertname: PgregentWritesUnknown}
+      - eval_time: 15m
+        alertname: PgregentWritesUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main}
+            exp_annotations:
+              summary: pgregent cannot tell whether clients of main can write
+              description: Run "pgregent status main" for the reason.
 
   - name: PgregentPoolerDown
     interval: 1m
@@ -182,7 +198,7 @@ tests:
     input_series:
       - series: pgregent_leader{job="pgregent",instance="c1"}
         values: 1x17
-      - series: pgregent_failover_ready{job="pgregent",instance="c1",cluster="main"}
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="failover",state="yes"}
         values: 1x9 0x7
       - series: pgregent_paused{job="pgregent",instance="c1",cluster="main"}
         values: 0x9 0x7
@@ -517,9 +533,9 @@ tests:
         values: 1x10
       - series: pgregent_node_up{job="pgregent",instance="c2",cluster="main",node="pg2"}
         values: 0x10
-      - series: pgregent_failover_ready{job="pgregent",instance="c1",cluster="main"}
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="failover",state="yes"}
         values: 1x10
-      - series: pgregent_failover_ready{job="pgregent",instance="c2",cluster="main"}
+      - series: pgregent_verdict{job="pgregent",instance="c2",cluster="main",verdict="failover",state="yes"}
         values: 0x10
       - series: pgregent_paused{job="pgregent",instance="c1",cluster="main"}
         values: 0x10
@@ -535,7 +551,7 @@ tests:
     input_series:
       - series: pgregent_leader{job="pgregent",instance="c1"}
         values: 1x10
-      - series: pgregent_failover_ready{job="pgregent",instance="c1",cluster="main"}
+      - series: pgregent_verdict{job="pgregent",instance="c1",cluster="main",verdict="failover",state="yes"}
         values: 0x10
       - series: pgregent_paused{job="pgregent",instance="c1",cluster="main"}
         values: 1x10

@@ -52,11 +52,17 @@ function loadCaller() {
   return get("/v1/whoami").catch((error) => (error.status === 404 ? null : Promise.reject(error)));
 }
 
+/** @returns {Promise<Cluster[]>} An earlier release knows no argument here. */
+function loadClusters() {
+  return get("/v1/clusters?fresh=true")
+    .catch((error) => (error.status === 400 ? get("/v1/clusters") : Promise.reject(error)));
+}
+
 async function load() {
   const began = Date.now();
   try {
     const caller = store.caller || await loadCaller();
-    const clusters = await get("/v1/clusters");
+    const clusters = await loadClusters();
     const selected = selectedCluster(clusters);
     const details = selected ? await loadDetails(selected.cluster) : null;
     Object.assign(store, { caller, clusters, details, error: null, updatedAt: began });

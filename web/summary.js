@@ -4,11 +4,8 @@ import { h, tag } from "./dom.js";
 import { count, recoveryTitle } from "./format.js";
 import { withCommands } from "./widgets.js";
 
-/** @type {Record<string, {condition: string, writes: string}>} */
-const PATH_FAULTS = {
-  broken: { condition: "Clients cannot write", writes: "Blocked" },
-  partial: { condition: "Some clients cannot write", writes: "Blocked for some clients" },
-};
+/** @type {Record<Verdict["state"], Tone>} */
+const TONES = { yes: "good", partly: "warning", no: "error", unknown: "warning" };
 
 const BLOCKED_CODES = ["failover_blocked", "switchover_blocked"];
 
@@ -58,18 +55,15 @@ export function condition(cluster) {
       text: `${recoveryTitle(cluster.recovery)} ${isBlocked ? "blocked" : "in progress"}`,
     };
   }
-  if (cluster.writes && cluster.writes.accepted === false) {
-    return { tone: "error", text: "Writes blocked" };
-  }
-  if (cluster.path && cluster.path.state in PATH_FAULTS) {
-    return { tone: "error", text: PATH_FAULTS[cluster.path.state].condition };
+  const writes = verdict(cluster, "writes").state, failover = verdict(cluster, "failover").state;
+  if (writes === "no" || writes === "partly") {
+    return { tone: "error", text: writes === "no" ? "Writes blocked" : "Some clients cannot write" };
   }
   if (levels.includes("error")) {
     return { tone: "error", text: "Needs attention" };
   }
-  const isLimited = cluster.failover_ready.state === "limited";
   /** @type {Record<string, string>} */
-  const phases = { paused: "Paused", degraded: "Degraded", ...(isLimited ? {} : { "not-ready": "Cannot fail over" }) };
+  const phases = { paused: "Paused", degraded: "Degraded", ...(failover === "no" && { "not-ready": "Cannot fail over" }) };
   if (cluster.phase in phases) {
     return { tone: "warning", text: phases[cluster.phase] };
   }
@@ -77,86 +71,47 @@ export function condition(cluster) {
   if (warnings > 0) {
     return { tone: "warning", text: count(warnings, "warning") };
   }
-  return isLimited ? { tone: "warning", text: "Failover limited" } : { tone: "good", text: "Healthy" };
+  if (writes === "unknown" || failover === "unknown") {
+    return { tone: "warning", text: "Not measured" };
+  }
+  return failover === "partly" ? { tone: "warning", text: "Failover limited" } : { tone: "good", text: "Healthy" };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {keyof Verdicts} subject
+ * @returns {Verdict}
+ */
+function verdict({ verdicts }, subject) {
+  return verdicts ? verdicts[subject]
+    : { state: "unknown", reason: "the leader runs an earlier release; run \"pgregent status\"" };
 }
 
 /**
  * @param {string} key
  * @param {string} label
- * @param {Tone} tone
- * @param {string} value
- * @param {string | null} reason
+ * @param {Verdict} verdict
+ * @param {string[]} words For yes, partly and no.
  */
-function fact(key, label, tone, value, reason) {
-  return tag(`div.fact.${tone}`, { id: key },
-    h("dt", label), h("dd", h("strong", value), h("span", withCommands(reason || ""))));
-}
-
-/** @param {Cluster} cluster */
-function writesFact({writes, primary, path, direct_route : direct})
-{
-    if (!writes || writes.accepted === null) {
-        return fact("writes", "Writes", "warning", "Unknown", writes ? writes.reason : null);
-    }
-    if (writes.accepted && path && path.state in PATH_FAULTS) {
-        return fact("writes", "Writes", "error", PATH_FAULTS[path.state].writes, path.reason);
-    }
-    if (writes.accepted && path && path.state === "unknown") {
-        return fact("writes", "Writes", "warning", "Unknown", path.reason);
-    }
-    if (writes.accepted && direct && !["working", "pending", "untestable"].includes(direct.state)) {
-        return fact("writes", "Writes", "warning", "Unknown", `the direct route is ${direct.state}`);
-    }
-    return writes.accepted ? fact("writes", "Writes", "good", "Accepted", `on primary ${primary}`)
-                           : fact("writes", "Writes", "error", "Blocked", writes.reason);
-}
-
-/** @param {Cluster} cluster */
-function protectionFact({rule, writes, phase, failover_ready : {ready, state}})
-{
-    // The rule is what pgregent has asked for. Only the primary can say what is in force.
-    const acks = writes ? writes.acks : rule && rule.acks;
-    if (acks === null) {
-        return fact("durability", "Protected", "error", "No", "pgregent sees no working primary");
-    }
-    if (acks === 0) {
-        return fact("durability", "Protected", "error", "No",
-                    "commits are asynchronous and can be lost with the primary");
-    }
-    const waits = rule && acks === rule.acks
-                      ? `commits wait for ${rule.method} ${acks} of ${rule.names.join(", ")}`
-                      : `commits wait for ${count(acks, "standby")}`;
-    if (ready) {
-        return phase === "degraded"
-                   ? fact("durability", "Protected", "warning", "Not fully", `${waits}, but not as specified`)
-                   : fact("durability", "Protected", state === "limited" ? "warning" : "good", "Yes", waits);
-    }
-    return state === "limited" ? fact("durability", "Protected", "warning", "Not fully",
-                                      `${waits}, but a failover may have problems`)
-                               : fact("durability", "Protected", "error", "No",
-                                      `${waits}, but a failed primary would not be replaced`);
-}
-
-/** @param {Cluster} cluster */
-function readinessFact({ failover_ready: { ready, reason, state, problem }, problems: listed = [] }) {
-    const label = "Can fail over now";
-    if (state === "limited") {
-        return fact("readiness", label, "warning", "Partly", problem ? problem.message : reason);
-    }
-    if (ready) {
-        return fact("readiness", label, "good", "Yes", reason);
-    }
-    const hint = problem && !listed.some((it) => it.hint === problem.hint) && problem.hint;
-    return fact("readiness", label, "error", "No",
-                problem ? [ problem.message, hint ].filter(Boolean).join(". ") : reason);
+function fact(key, label, { state, reason }, [yes, partly, no]) {
+  const tone = key === "writes" && state === "partly" ? "error" : TONES[state];
+  return tag(`div.fact.${tone}`, { id: key }, h("dt", label),
+    h("dd", h("strong", { yes, partly, no, unknown: "Unknown" }[state]), h("span", withCommands(reason))));
 }
 
 /**
- * The three answers with which `pgregent status` begins. tests/integration/monitoring compares them.
+ * The three answers with which `pgregent status` begins.
  * @param {Cluster} cluster
  */
 export function facts(cluster) {
-    return h("dl.facts", writesFact(cluster), protectionFact(cluster), readinessFact(cluster));
+  const { failover_ready: { problem }, problems: listed = [] } = cluster;
+  const failover = verdict(cluster, "failover");
+  const hint = failover.state === "no" && problem && !listed.some((it) => it.hint === problem.hint) && problem.hint;
+  return h("dl.facts",
+    fact("writes", "Writes", verdict(cluster, "writes"), ["Accepted", "Blocked for some clients", "Blocked"]),
+    fact("durability", "Protected", verdict(cluster, "protection"), ["Yes", "Not fully", "No"]),
+    fact("readiness", "Can fail over now", { ...failover, reason: [failover.reason, hint].filter(Boolean).join(". ") },
+      ["Yes", "Partly", "No"]));
 }
 
 /**
@@ -196,7 +151,7 @@ export function problemItem(problem, risk, consequences = []) {
   const level = gravestLevel([problem, ...consequences]);
   return h(`li.${level}`,
     h("p", h("span.label.level", level), " ", h("strong", problem.message)), advice(problem, risk),
-    consequences.length > 0 && h("div.consequences", h("span.label", "effects"),
+    consequences.length > 0 && h("div.consequences", h("span.label", "consequences"),
       h("ul", consequences.map((it) => consequenceItem(it, risk)))));
 }
 

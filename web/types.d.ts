@@ -9,7 +9,15 @@ interface Caller {
   role: string;
 }
 
+interface Verdict {
+  state: "yes" | "partly" | "no" | "unknown";
+  reason: string;
+}
+
+type Verdicts = Record<"writes" | "protection" | "failover", Verdict>;
+
 interface Cluster {
+  verdicts?: Verdicts;
   cluster: string;
   epoch: number;
   committed_epoch: number;
