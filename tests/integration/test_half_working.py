@@ -36,7 +36,8 @@ def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
     clients = [site.client(), site.client(direct=True)]
     db2.run("pgregent pause --reason look")
     with site.without_processes(db1):
-        status = wait_status(db2, r"^main: NOT accepting writes: primary db1 is stalled: [^\n]*not fork[^\n]*\(since ")
+        status = wait_status(db2, r"^main: NOT accepting writes from some clients: primary db1 is stalled: "
+                                  r"[^\n]*not fork[^\n]*\(since ")
         assert re.search(r"^db1 .* (stalled|hung)\b", status, re.MULTILINE) and "process limits" in status
         db2.run("pgregent resume")
         for client in clients:

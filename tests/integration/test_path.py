@@ -215,4 +215,5 @@ def test_hosts_of_an_older_release_gain_the_probe_role_and_keep_it_through_new_p
         ask(site.application, POOLED_DSN, "SELECT 1")
     wait_for(lambda: {it["state"] for it in db1.status()["path"]["frontends"]} == {"untestable"},
              "the poolers refuse the probe", every=0.5)
-    assert "pg_hba.conf rejects" in db1.run("pgregent status")
+    status = db1.run("pgregent status")
+    assert status.startswith("main: NOT accepting writes: ") and "pg_hba.conf rejects" in status

@@ -31,10 +31,11 @@ class Client(Writer):
     ledger."""
 
     module = "lab.client"
+    statement = "insert"
 
     def __init__(self, host, dsn, interval=None, reads=False):
         interval = pace.CLIENT_S if interval is None else interval
-        super().__init__(host, dsn, "select" if reads else "insert", interval=interval, patience=math.inf)
+        super().__init__(host, dsn, "select" if reads else self.statement, interval=interval, patience=math.inf)
         self._stopped = math.inf
 
     def wait_write(self, server=None, timeout=60, other_than=None):
@@ -66,6 +67,15 @@ class Client(Writer):
         return super().stop()
 
 
+class Visitor(Client):
+    """Logs in for each of its transactions, once a second."""
+
+    statement = "visit"
+
+    def __init__(self, host, dsn, reads=False):
+        super().__init__(host, dsn, interval=1, reads=reads)
+
+
 def longest_gap(operations, since, until):
     """The longest time without an acknowledgement within a window. A gap counts as far as it lies in the window, so one
     that has not ended counts until @until. @since None: from the first acknowledgement, or else the first attempt."""
@@ -90,7 +100,7 @@ def select(session, number):
 
 def main():
     path, first, interval, _, dsn, statement = sys.argv[1:]
-    transact = {"insert": insert, "select": select}[statement]
+    transact = {"insert": insert, "visit": insert, "select": select}[statement]
     stopping = []
     signal.signal(signal.SIGTERM, lambda *_: stopping.append(True))
     psycopg2.extensions.set_wait_callback(None)  # libpq applies connect_timeout only when it does the waiting.
@@ -99,7 +109,7 @@ def main():
         for number in itertools.takewhile(lambda _: not stopping, itertools.count(int(first))):
             operation = transact(session, number)
             ledger.write(json.dumps(dataclasses.asdict(operation)) + "\n")
-            if operation.kind != "ok":
+            if operation.kind != "ok" or statement == "visit":
                 session.close()
             time.sleep(max(0, operation.begin + float(interval) - time.monotonic()))
 

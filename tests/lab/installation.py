@@ -192,9 +192,9 @@ class Installation:
     @property
     def poolers(self):
         """The machines whose PgBouncer leads to the primary."""
-        return [machine for machine in self.machines if "pgbouncer" in self._units(machine)]
+        return [machine for machine in self.machines if "pgbouncer" in self.units(machine)]
 
-    def _units(self, machine):
+    def units(self, machine):
         return [unit for unit in (machine.unit, "pgbouncer", "pgregentd", "pgregent-agent")
                 if unit not in self._left_out.get(machine.name, ())]
 
@@ -225,7 +225,7 @@ class Installation:
             if can_fail_over and not status["failover_ready"]["ready"]:
                 raise NotYet(f"cannot fail over: {status['failover_ready']['reason']}")
             for machine in self.machines:
-                units = self._units(machine)
+                units = self.units(machine)
                 states = machine.run(f"systemctl is-active {' '.join(units)}", expect=None).split()
                 if set(states) != {"active"}:
                     raise NotYet(f"{machine.name}: {dict(zip(units, states))}")

@@ -1,4 +1,4 @@
-"""What the servers of some MachineWithDisk do, by SQL and from their disks. It asks no failover manager.
+"""What the servers of some machines do, by SQL and from the disk of a MachineWithDisk. It asks no failover manager.
 
     with Observer(machines, primary) as observer:
         began = time.monotonic()
@@ -64,7 +64,8 @@ class Observer:
         self._clones = []  # When, and of which machine.
         self._ended = threading.Event()
         self._threads = [threading.Thread(target=watch, args=(machine,), daemon=True)
-                         for machine in machines for watch in (self._watch_server, self._watch_files)]
+                         for machine in machines
+                         for watch in (self._watch_server, *[self._watch_files] * hasattr(machine, "disk"))]
 
     def __enter__(self):
         for thread in self._threads:

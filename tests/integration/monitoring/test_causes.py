@@ -1,9 +1,10 @@
-"""`status` and the page of a real installation in the four states of tests/unit/test_cli_golden.c, whose observations
-are made up. With PGREGENT_SCREENSHOTS=DIRECTORY, the page and the status of each state are saved there."""
+"""`status` and the page of a real installation in states of tests/unit/test_cli_golden.c, whose observations are
+made up. With PGREGENT_SCREENSHOTS=DIRECTORY, the page and the status of each state are saved there."""
 import json
 import os
 import pathlib
 import re
+import time
 
 import pytest
 
@@ -150,3 +151,21 @@ def test_lost_host(site, browser):
                      db2.run("pgregent history"))
     for command in "history 1", "hooks", "events":
         assert re.search(r"frontend:db1 +switch .*unconfirmed", db2.run(f"pgregent {command}")), command
+
+
+def test_two_lost_hosts(site, browser):
+    """The page stays live, and names the hosts."""
+    db1, _, db3 = site.machines
+    for machine in db1, db3:
+        if machine.is_on:
+            machine.power_off()
+    try:
+        browser.wait_text("#problems", "no quorum without db1, db3")
+        browser.wait_text("#stale", "The controllers have no leader")
+        expect_same_verdicts(site, browser)
+        for _ in range(20):
+            assert "slow" not in browser.wait_text("#stale", "out of date")
+            assert "keeps running" not in browser.wait_text("#problems", "no quorum")
+            time.sleep(0.4)
+    finally:
+        save(site, browser, "two-hosts")
