@@ -72,7 +72,7 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-char *declared_format(const json_t *settings, enum declared_file file)
+char *declared_format(const json_t *settings, enum declared_file file, enum rule_role role)
 {
     json_t *section = json_object_get(settings, declared_sections[file]);
     struct names names = {0};
@@ -91,11 +91,45 @@ char *declared_format(const json_t *settings, enum declared_file file)
     }
     for (size_t i = 0; i < json_array_size(section); i++) {
         const char *rule = json_string_value(json_array_get(section, i));
-        (void)fprintf(out, "%s\n", rule != NULL ? rule : "");
+        const enum rule_role on =
+            rule != NULL && file == DECLARED_HBA ? declaration_take_role(&rule) : ON_ANY;
+        if (on == ON_ANY) {
+            (void)fprintf(out, "%s\n", rule != NULL ? rule : "");
+        } else {
+            (void)fprintf(out, "%c%s" RULE_ROLE_MARK "%s\n", role == on || role == ON_ANY ? ' ' : '#', rule,
+                          rule_role_names[on]);
+        }
     }
     (void)fclose(out);
     names_release(&names);
     return text;
+}
+
+/* @ret_length is that of the rule, which follows the first byte. */
+static enum rule_role read_mark(const char *line, int *ret_length)
+{
+    for (enum rule_role role = 0; role < ON_ANY && (*line == ' ' || *line == '#'); role++) {
+        const char *mark = PHRASE(RULE_ROLE_MARK "%s\n", rule_role_names[role]);
+        *ret_length = (int)(next_line(line) - line - 1) - (int)strlen(mark);
+        if (*ret_length > 0 && starts_with(line + 1 + *ret_length, mark)) {
+            return role;
+        }
+    }
+    return ON_ANY;
+}
+
+bool declared_select(char *text, enum rule_role role)
+{
+    const struct block block = block_find(text, DECLARED_BLOCK);
+    bool has_changed = false;
+    for (const char *line = block.first; line != block.end; line = next_line(line)) {
+        const enum rule_role on = read_mark(line, &(int){0});
+        if (on != ON_ANY && (*line == ' ') != (on == role)) {
+            text[line - text] = on == role ? ' ' : '#';
+            has_changed = true;
+        }
+    }
+    return has_changed;
 }
 
 /* --- Reading */
@@ -167,7 +201,11 @@ json_t *declared_read(const struct declared_paths *paths)
         json_t *rules = json_array();
         char *block = read_block(paths->of[file]);
         for (const char *line = block; *line != '\0'; line = next_line(line)) {
-            (void)json_array_append_new(rules, json_stringn(line, strcspn(line, "\n")));
+            int length;
+            const enum rule_role on = read_mark(line, &length);
+            (void)json_array_append_new(
+                rules, on == ON_ANY ? json_stringn(line, strcspn(line, "\n"))
+                                    : json_sprintf("%s: %.*s", rule_role_names[on], length, line + 1));
         }
         (void)json_object_set_new(settings, declared_sections[file], rules);
         free(block);
@@ -208,9 +246,10 @@ static bool write_block(const char *path, const char *content, enum declared_fil
     return is_written;
 }
 
-bool declared_write(const struct declared_paths *paths, const json_t *settings, enum declared_file file)
+bool declared_write(const struct declared_paths *paths, const json_t *settings, enum declared_file file,
+                    enum rule_role role)
 {
-    char included[PATH_MAX], *text = declared_format(settings, file);
+    char included[PATH_MAX], *text = declared_format(settings, file, role);
     const char *path = paths->of[file];
     (void)path_beside(path, DECLARED_FILE, included);
     bool is_written = file != DECLARED_CONFIG ? write_block(path, text, file)

@@ -1,5 +1,10 @@
 /* The declared settings of this node in PostgreSQL's files. @settings is a result of declaration_for_node(). Each text
- * that is returned is the caller's to free. */
+ * that is returned is the caller's to free.
+ *
+ * pg_hba.conf has the rules for both roles. Only the first byte of a line says whether it is in force:
+ *
+ *      host all report all reject # pgregent: only on primary
+ *     #host all app all reject # pgregent: only on standbys */
 #ifndef AGENT_DECLARED_H
 #define AGENT_DECLARED_H
 
@@ -7,6 +12,7 @@
 
 #include "agent/config.h"
 #include "agent/files.h"
+#include "cluster/declaration.h"
 #include "cluster/declared_files.h"
 
 /* Base backups and rewinds skip names with this prefix. */
@@ -32,15 +38,19 @@ char *declared_block_get(const char *text);
  * overrides the others. One of rules comes first, after pgregent's own. */
 char *declared_block_put(const char *text, const char *content, bool is_last);
 
-/* The text of DECLARED_FILE, or the content of a block of rules. */
-char *declared_format(const json_t *settings, enum declared_file file);
+/* The text of DECLARED_FILE, or the content of a block of rules. With ON_ANY, the rules for both roles are in force. */
+char *declared_format(const json_t *settings, enum declared_file file, enum rule_role role);
+
+/* Puts the rules for @role in force, in the text of a whole pg_hba.conf. Returns whether that has changed it. */
+bool declared_select(char *text, enum rule_role role);
 
 /* The settings that the files have, whoever wrote them. */
 json_t *declared_read(const struct declared_paths *paths);
 bool declared_is_written(const struct declared_paths *paths, const json_t *settings);
 
 /* The server can start after each step. False: see errno. */
-bool declared_write(const struct declared_paths *paths, const json_t *settings, enum declared_file file);
+bool declared_write(const struct declared_paths *paths, const json_t *settings, enum declared_file file,
+                    enum rule_role role);
 
 /* Durably, through a symbolic link, and only if the text differs. False: see errno. */
 bool declared_replace(const char *path, const char *text);

@@ -125,9 +125,10 @@ static json_t *describe(const struct agent_config *config, const json_t *trial)
                         : !is_confirmed                             ? "trial"
                         : !is_proven || trial_has(trial, "pending") ? "pending_restart"
                                                                     : "good";
-    json_t *status = json_pack("{s:I, s:I, s:s, s:[]}", "version", (json_int_t)trial_version(config, trial),
-                               "good", (json_int_t)json_count_at(json_object_get(trial, good), "version"),
-                               "state", state, "pending");
+    json_t *status =
+        json_pack("{s:I, s:I, s:s, s:[], s:b}", "version", (json_int_t)trial_version(config, trial), "good",
+                  (json_int_t)json_count_at(json_object_get(trial, good), "version"), "state", state,
+                  "pending", "knows_roles", true);
     for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
         (void)json_object_set_new(status, shown[i], json_deep_copy(json_object_get(trial, shown[i])));
     }

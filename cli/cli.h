@@ -62,6 +62,7 @@ enum exit_code {
     X(AT, "at", "TIME", "schedule it: 02:30, \"2027-01-31 02:30\", 2027-01-31T02:30+01:00 or +2h")           \
     X(CANCEL, "cancel", "", "cancel the scheduled switchover")                                               \
     X(NODE, "node", "NODE", "only this node")                                                                \
+    X(ON, "on", "primary|standbys", "with --hba: only on the servers that have this role at the time")       \
     X(PENDING, "pending", "", "only the nodes with a setting that waits for a restart")                      \
     X(RESTART, "restart", "", "restart the servers that need it, one at a time")                             \
     X(HBA, "hba", "RULE", "a line of pg_hba.conf")                                                           \

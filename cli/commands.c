@@ -155,7 +155,7 @@ const struct command operation_commands[] = {
      .most = ARGUMENTS_MAX - 1,
      .find_omission = omission_in_set,
      .options = OPTIONS(USE_AS(HBA, "add this line of pg_hba.conf, above the other declared ones"),
-                        USE_AS(IDENT, "add this line of pg_ident.conf"), USE(NODE), CHANGE_OPTIONS),
+                        USE_AS(IDENT, "add this line of pg_ident.conf"), USE(NODE), USE(ON), CHANGE_OPTIONS),
      .run = run_config_set,
      .summary = "declare parameters or an access rule for all servers",
      .more =
@@ -170,7 +170,8 @@ const struct command operation_commands[] = {
      .find_omission = omission_in_unset,
      .options = OPTIONS(USE_AS(HBA, "remove this line of pg_hba.conf"),
                         USE_AS(IDENT, "remove this line of pg_ident.conf"),
-                        USE_AS(NODE, "remove what was declared for this node"), CHANGE_OPTIONS),
+                        USE_AS(NODE, "remove what was declared for this node"),
+                        USE_AS(ON, "with --hba: remove what was declared for this role"), CHANGE_OPTIONS),
      .run = run_config_unset,
      .summary = "remove declared parameters or an access rule",
      .more = "Each server returns to what its own files say. Exits with 3 if something is not declared.",

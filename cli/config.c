@@ -24,12 +24,14 @@ static json_t *need_member(json_t *object, const char *key, json_t *empty)
     return json_object_get(object, key);
 }
 
-/* The cluster's part of @declaration, or that of --node. */
+/* The cluster's part of @declaration, or that of --node or --on. */
 static json_t *need_scope(const struct cli *cli, json_t *declaration)
 {
-    const char *node = cli->options[OPTION_NODE];
-    return node == NULL ? declaration
-                        : need_member(need_member(declaration, "nodes", json_object()), node, json_object());
+    const char *node = cli->options[OPTION_NODE], *on = cli->options[OPTION_ON];
+    return on != NULL ? need_member(declaration, on, json_object())
+           : node == NULL
+               ? declaration
+               : need_member(need_member(declaration, "nodes", json_object()), node, json_object());
 }
 
 static bool names_nothing(const struct cli *cli)
@@ -39,13 +41,17 @@ static bool names_nothing(const struct cli *cli)
 
 static int refuse_undeclared(const struct cli *cli, const char *subject, const char *what)
 {
-    const char *node = cli->options[OPTION_NODE];
-    return complain_of(
-        EXIT_REFUSED,
-        PROBLEM(.code = "setting_not_declared", .subject = subject,
-                .message = PHRASE("%s is not declared for %s %s", what, node == NULL ? "cluster" : "node",
-                                  node == NULL ? cli->arguments[0] : node),
-                .hint = PHRASE("Run \"pgregent config get %s\".", cli->arguments[0])));
+    const char *node = cli->options[OPTION_NODE], *on = cli->options[OPTION_ON];
+    return complain_of(EXIT_REFUSED,
+                       PROBLEM(.code = "setting_not_declared", .subject = subject,
+                               .message = PHRASE("%s is not declared for %s %s", what,
+                                                 on != NULL     ? "the"
+                                                 : node == NULL ? "cluster"
+                                                                : "node",
+                                                 on != NULL     ? on
+                                                 : node == NULL ? cli->arguments[0]
+                                                                : node),
+                               .hint = PHRASE("Run \"pgregent config get %s\".", cli->arguments[0])));
 }
 
 /* --- set and unset */
@@ -53,10 +59,12 @@ static int refuse_undeclared(const struct cli *cli, const char *subject, const c
 static int set(const struct cli *cli, json_t *declaration, void *parameters)
 {
     json_t *scope = need_scope(cli, declaration);
-    (void)json_object_update(need_member(scope, "parameters", json_object()), parameters);
+    if (json_object_size(parameters) > 0) {
+        (void)json_object_update(need_member(scope, "parameters", json_object()), parameters);
+    }
     for (size_t i = 0; i < RULE_OPTIONS_NR; i++) {
         const char *rule = cli->options[rule_options[i].option];
-        json_t *rules = need_member(scope, rule_options[i].section, json_array());
+        json_t *rules = rule == NULL ? NULL : need_member(scope, rule_options[i].section, json_array());
         /* At the top, because the first rule that matches decides. */
         if (rule != NULL && config_find_rule(rules, rule) == json_array_size(rules) &&
             json_array_insert_new(rules, 0, json_string(rule)) != 0) {

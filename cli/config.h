@@ -21,7 +21,7 @@ int config_follow(struct cli *cli, const char *cluster, int64_t version, json_t 
 
 /* --- config_change.c */
 
-/* Checks CLUSTER and --node, and gets the answer of GET /v1/clusters/{cluster}/settings. */
+/* Checks CLUSTER, --node and --on, and gets the answer of GET /v1/clusters/{cluster}/settings. */
 int config_read(struct cli *cli, json_t **ret_answer);
 
 /* Checks --at, and adds it and --restart to @target. */

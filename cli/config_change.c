@@ -23,6 +23,11 @@ static bool is_name(const char *text)
     return length > 0 && length < NAME_SIZE && text[length] == '\0';
 }
 
+static bool is_role(const char *text)
+{
+    return strcmp(text, rule_role_names[ON_PRIMARY]) == 0 || strcmp(text, rule_role_names[ON_STANDBYS]) == 0;
+}
+
 static int check_node(struct cli *cli, const char *name)
 {
     json_t *cluster;
@@ -38,17 +43,31 @@ static int check_node(struct cli *cli, const char *name)
     return is_known ? EXIT_DONE
                     : complain_of(EXIT_REFUSED,
                                   PROBLEM(.code = "unknown_node", .subject = name,
-                                          .message = PHRASE("%s has no node %s", cli->arguments[0], name)));
+                                          .message = PHRASE("%s has no node %s", cli->arguments[0], name),
+                                          .hint = is_role(name)
+                                                      ? PHRASE("To declare a rule for the %s, pass --on %s.",
+                                                               name, name)
+                                                      : NULL));
+}
+
+static int check_role(const struct cli *cli, const char *on)
+{
+    if (!is_role(on)) {
+        return complain(EXIT_USAGE, "--on takes primary or standbys, not \"%s\"", on);
+    }
+    return cli->n_arguments > 1 || cli->options[OPTION_IDENT] != NULL || cli->options[OPTION_NODE] != NULL
+               ? complain(EXIT_USAGE, "--on takes only --hba: no parameter, --ident or --node")
+               : EXIT_DONE;
 }
 
 int config_read(struct cli *cli, json_t **ret_answer)
 {
-    const char *cluster = cli->arguments[0], *node = cli->options[OPTION_NODE];
+    const char *cluster = cli->arguments[0], *node = cli->options[OPTION_NODE], *on = cli->options[OPTION_ON];
     struct reply reply;
     if (!is_name(cluster)) {
         return complain(EXIT_USAGE, "\"%s\" is not the name of a cluster", cluster);
     }
-    int exit_code = node == NULL ? EXIT_DONE : check_node(cli, node);
+    int exit_code = on != NULL ? check_role(cli, on) : node == NULL ? EXIT_DONE : check_node(cli, node);
     if (exit_code != EXIT_DONE) {
         return exit_code;
     }
@@ -121,7 +140,15 @@ static int send_declaration(struct change *change, const json_t *declaration, in
         change->answer = reply.json;
         return EXIT_DONE;
     }
-    int exit_code = may_pass_later(change, &reply) ? AGAIN : tell_error(change->cli, &reply);
+    int exit_code =
+        may_pass_later(change, &reply) ? AGAIN
+        : declaration_has_roles(declaration) && strcmp(reply.reason_code, "setting_invalid") == 0
+            ? complain_of(
+                  EXIT_REFUSED,
+                  PROBLEM(.code = "controller_too_old",
+                          .message = "the leader is too old for rules for the primary or the standbys",
+                          .hint = "Upgrade all controllers."))
+            : tell_error(change->cli, &reply);
     reply_release(&reply);
     return exit_code;
 }

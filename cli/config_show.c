@@ -9,15 +9,18 @@ static const char *visible(const char *value)
 void config_show_differences(const char *indent, const json_t *differences)
 {
     JSON_EACH (it, differences) {
-        const char *node = text_of(it, "node"), *name = text_of(it, "name");
+        const char *node = text_of(it, "node"), *name = text_of(it, "name"), *on = text_of(it, "on");
         bool had = json_is_string(json_object_get(it, "from")),
              has = json_is_string(json_object_get(it, "to"));
         say("%s%c %s%s%s: %s", indent,
             had && has ? ' '
             : has      ? '+'
                        : '-',
-            *name != '\0' ? name : text_of(it, "section"), *node == '\0' ? "" : " on ", node,
-            visible(text_of(it, had ? "from" : "to")));
+            *name != '\0' ? name : text_of(it, "section"),
+            *node != '\0' ? " on "
+            : *on != '\0' ? " on the "
+                          : "",
+            *node != '\0' ? node : on, visible(text_of(it, had ? "from" : "to")));
         say("%s%s\n", had && has ? " -> " : "", had && has ? visible(text_of(it, "to")) : "");
     }
 }

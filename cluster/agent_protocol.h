@@ -66,6 +66,7 @@ enum agent_code {
  *            that was down has started; "rolled_back" until the next `try`.
  *   cause    With "failed" and "reason", after a rollback. "start" and "login" blame the version. "timeout",
  *            "interrupted" and "request" do not.
+ *   knows_roles  True: "hba" may have rules for the primary and for the standbys. Release 0.4.0 lacks it.
  *   held     Limits that the files keep above the version's, since the primary runs with more: {"max_connections": "200"}.
  *   edits    "guarded" after `guard`, until the start has succeeded; "restored" until the next `guard`. */
 #define AGENT_CONFIGURE        "configure"

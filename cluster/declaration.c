@@ -7,6 +7,7 @@
 #include <strings.h>
 
 #include "base/file.h"
+#include "base/json_each.h"
 #include "base/memory.h"
 #include "cluster/nocancel.h"
 #include "cluster/spec.h"
@@ -22,6 +23,14 @@
 #define SET_LOCALLY "Set it in postgresql.conf on each node."
 
 static const char *const rule_sections[] = {"hba", "ident"};
+const char *const rule_role_names[ON_ANY] = {"primary", "standbys"};
+
+enum scope {
+    SCOPE_CLUSTER,
+    SCOPE_ROLE,
+    SCOPE_NODE,
+    SCOPE_SETTINGS /* A result of declaration_for_node(). */
+};
 
 static const struct reserved {
     const char *pattern;
@@ -260,8 +269,9 @@ static const char *find_rule_fault(bool is_hba, const char *rule)
     if (*rule == '\0') {
         return "It is empty.";
     }
-    if (strstr(rule, "# BEGIN pgregent") != NULL || strstr(rule, "# END pgregent") != NULL) {
-        return "It looks like the mark of one of pgregent's blocks.";
+    if (strstr(rule, "# BEGIN pgregent") != NULL || strstr(rule, "# END pgregent") != NULL ||
+        strstr(rule, RULE_ROLE_MARK) != NULL) {
+        return "It looks like one of pgregent's marks.";
     }
     if (rule[strlen(rule) - 1] == '\\') {
         return "It ends with a backslash. Write each rule on one line.";
@@ -293,6 +303,16 @@ int declaration_check_rule(const char *section, const char *rule, struct error *
     const char *fault = find_rule_fault(strcmp(section, "hba") == 0, rule + strspn(rule, BLANKS));
     return fault == NULL ? ERR_OK
                          : refuse_invalid(err, file, PHRASE("invalid rule for %s: %s", file, rule), fault);
+}
+
+enum rule_role declaration_take_role(const char **line)
+{
+    enum rule_role role = 0;
+    while (role < ON_ANY && !starts_with(*line, PHRASE("%s: ", rule_role_names[role]))) {
+        role++;
+    }
+    *line += role == ON_ANY ? 0 : strlen(rule_role_names[role]) + strlen(": ");
+    return role;
 }
 
 /* --- The whole */
@@ -393,7 +413,8 @@ static json_t *trim(const char *text)
     return json_stringn_nocheck(text, length);
 }
 
-static int read_rules(const json_t *json, const char *section, json_t *scope, struct error *err)
+static int read_rules(const json_t *json, const char *section, bool has_roles, json_t *scope,
+                      struct error *err)
 {
     json_t *rules = json_array();
     bool is_list = is_absent(json) || json_is_array(json);
@@ -402,7 +423,11 @@ static int read_rules(const json_t *json, const char *section, json_t *scope, st
         is_list = is_text(json_array_get(json, i));
         if (is_list) {
             (void)json_array_append_new(rules, trim(json_string_value(json_array_get(json, i))));
-            rv = declaration_check_rule(section, json_string_value(json_array_get(rules, i)), err);
+            const char *rule = json_string_value(json_array_get(rules, i));
+            if (has_roles) {
+                (void)declaration_take_role(&rule);
+            }
+            rv = declaration_check_rule(section, rule, err);
         }
     }
     put_unless_empty(scope, section, rules);
@@ -413,8 +438,8 @@ static int read_rules(const json_t *json, const char *section, json_t *scope, st
                      "In YAML, begin each line with \"- \", and quote one that has a colon before a space.");
 }
 
-/* Leaves out the cluster's member "nodes". */
-static int read_scope(const json_t *json, bool is_for_node, json_t *scope, struct error *err)
+/* Leaves out the cluster's members that are scopes themselves. */
+static int read_scope(const json_t *json, enum scope kind, json_t *scope, struct error *err)
 {
     if (!is_absent(json) && !json_is_object(json)) {
         return refuse_invalid(err, NULL, "the declared settings are not a mapping", NULL);
@@ -424,14 +449,19 @@ static int read_scope(const json_t *json, bool is_for_node, json_t *scope, struc
     int rv = ERR_OK;
     json_object_foreach(iterable(json), key, value)
     {
-        if (strcmp(key, "parameters") == 0) {
-            rv = read_parameters(value, is_for_node, scope, err);
-        } else if (strcmp(key, "hba") == 0 || strcmp(key, "ident") == 0) {
-            rv = read_rules(value, key, scope, err);
-        } else if (is_for_node || strcmp(key, "nodes") != 0) {
+        if (strcmp(key, "hba") == 0) {
+            rv = read_rules(value, key, kind == SCOPE_SETTINGS, scope, err);
+        } else if (kind != SCOPE_ROLE && strcmp(key, "parameters") == 0) {
+            rv = read_parameters(value, kind != SCOPE_CLUSTER, scope, err);
+        } else if (kind != SCOPE_ROLE && strcmp(key, "ident") == 0) {
+            rv = read_rules(value, key, false, scope, err);
+        } else if (kind != SCOPE_CLUSTER || (strcmp(key, "nodes") != 0 && strcmp(key, "primary") != 0 &&
+                                             strcmp(key, "standbys") != 0)) {
             rv = refuse_invalid(err, NULL, PHRASE("unknown key \"%.40s\" in the declared settings", key),
-                                is_for_node ? "A node has parameters, hba and ident."
-                                            : "The keys are parameters, hba, ident and nodes.");
+                                kind == SCOPE_CLUSTER
+                                    ? "The keys are parameters, hba, ident, primary, standbys and nodes."
+                                : kind == SCOPE_ROLE ? "The primary and the standbys have only hba."
+                                                     : "A node has parameters, hba and ident.");
         }
         if (rv != ERR_OK) {
             break;
@@ -446,9 +476,12 @@ static size_t count_entries(const json_t *scope)
            json_array_size(json_object_get(scope, "hba")) + json_array_size(json_object_get(scope, "ident"));
 }
 
-static int check_size(const json_t *declaration, size_t parameters_max, struct error *err)
+/* A node's settings have the parameters of two scopes, and longer lines. So their limits are multiplied by @factor. */
+static int check_size(const json_t *declaration, size_t factor, struct error *err)
 {
-    size_t n_entries = count_entries(declaration);
+    const size_t parameters_max = factor * DECLARATION_PARAMETERS_MAX;
+    size_t n_entries = count_entries(declaration) + count_entries(json_object_get(declaration, "primary")) +
+                       count_entries(json_object_get(declaration, "standbys"));
     bool has_too_many = json_object_size(json_object_get(declaration, "parameters")) > parameters_max;
     const char *name;
     json_t *node;
@@ -458,7 +491,7 @@ static int check_size(const json_t *declaration, size_t parameters_max, struct e
         has_too_many |= json_object_size(json_object_get(node, "parameters")) > parameters_max;
     }
     if (has_too_many || n_entries > DECLARATION_ENTRIES_MAX ||
-        json_dumpb(declaration, NULL, 0, JSON_COMPACT) > DECLARATION_BYTES_MAX) {
+        json_dumpb(declaration, NULL, 0, JSON_COMPACT) > factor * DECLARATION_BYTES_MAX) {
         return refuse_invalid(err, NULL, "too many settings are declared",
                               PHRASE("The limits are %d parameters for the cluster and for each node, and in "
                                      "all %d parameters and rules of %d bytes.",
@@ -483,7 +516,7 @@ static int read_nodes(const json_t *json, json_t *declaration, struct error *err
         json_t *scope = json_object();
         rv = length == 0 || length >= NAME_SIZE || name[length] != '\0'
                  ? refuse_invalid(err, NULL, PHRASE("invalid node name \"%.40s\"", name), NULL)
-                 : read_scope(value, true, scope, err);
+                 : read_scope(value, SCOPE_NODE, scope, err);
         put_unless_empty(nodes, name, scope);
         if (rv != ERR_OK) {
             break;
@@ -496,9 +529,14 @@ static int read_nodes(const json_t *json, json_t *declaration, struct error *err
 int declaration_read(const json_t *json, json_t **ret_declaration, struct error *err)
 {
     json_t *declaration = json_object();
-    int rv = read_scope(json, false, declaration, err);
+    int rv = read_scope(json, SCOPE_CLUSTER, declaration, err);
+    for (enum rule_role role = 0; rv == ERR_OK && role < ON_ANY; role++) {
+        json_t *scope = json_object();
+        rv = read_scope(json_object_get(json, rule_role_names[role]), SCOPE_ROLE, scope, err);
+        put_unless_empty(declaration, rule_role_names[role], scope);
+    }
     rv = rv == ERR_OK ? read_nodes(json_object_get(json, "nodes"), declaration, err) : rv;
-    rv = rv == ERR_OK ? check_size(declaration, DECLARATION_PARAMETERS_MAX, err) : rv;
+    rv = rv == ERR_OK ? check_size(declaration, 1, err) : rv;
     if (rv != ERR_OK) {
         json_decref(declaration);
         return rv;
@@ -507,11 +545,12 @@ int declaration_read(const json_t *json, json_t **ret_declaration, struct error 
     return ERR_OK;
 }
 
-int declaration_check_settings(const json_t *settings, struct error *err)
+int declaration_read_settings(const json_t *json, json_t **ret_settings, struct error *err)
 {
     json_t *scope = json_object();
-    int rv = read_scope(settings, true, scope, err);
-    rv = rv == ERR_OK ? check_size(scope, 2 * (size_t)DECLARATION_PARAMETERS_MAX, err) : rv;
+    int rv = read_scope(json, SCOPE_SETTINGS, scope, err);
+    rv = rv == ERR_OK ? check_size(scope, 2, err) : rv;
+    *ret_settings = rv == ERR_OK ? declaration_for_node(scope, "") : NULL;
     json_decref(scope);
     return rv;
 }
@@ -526,9 +565,27 @@ json_t *declaration_for_node(const json_t *declaration, const char *node)
     for (size_t i = 0; i < sizeof rule_sections / sizeof *rule_sections; i++) {
         json_t *rules = json_object_get(settings, rule_sections[i]);
         (void)json_array_extend(rules, json_object_get(own, rule_sections[i]));
+        for (enum rule_role role = 0; role < ON_ANY; role++) {
+            JSON_EACH (rule, json_object_get(json_object_get(declaration, rule_role_names[role]),
+                                             rule_sections[i])) {
+                (void)json_array_append_new(
+                    rules, json_sprintf("%s: %s", rule_role_names[role], json_string_value(rule)));
+            }
+        }
         (void)json_array_extend(rules, json_object_get(declaration, rule_sections[i]));
     }
     return settings;
+}
+
+bool declaration_has_roles(const json_t *declaration)
+{
+    bool has =
+        json_object_get(declaration, "primary") != NULL || json_object_get(declaration, "standbys") != NULL;
+    JSON_EACH (rule, json_object_get(declaration, "hba")) {
+        has |=
+            json_is_string(rule) && declaration_take_role(&(const char *){json_string_value(rule)}) != ON_ANY;
+    }
+    return has;
 }
 
 /* --- Differences */
@@ -602,6 +659,14 @@ json_t *declaration_differences(const json_t *from, const json_t *to)
     json_t *old_nodes = json_object_get(from, "nodes"), *new_nodes = json_object_get(to, "nodes");
     const char *node;
     compare_scopes(from, to, NULL, differences);
+    for (enum rule_role role = 0; role < ON_ANY; role++) {
+        const char *name = rule_role_names[role];
+        size_t i = json_array_size(differences);
+        compare_scopes(json_object_get(from, name), json_object_get(to, name), NULL, differences);
+        for (; i < json_array_size(differences); i++) {
+            (void)json_object_set_new(json_array_get(differences, i), "on", json_string(name));
+        }
+    }
     json_object_foreach(old_nodes, node, scope)
     {
         compare_scopes(scope, json_object_get(new_nodes, node), node, differences);

@@ -4,6 +4,7 @@
 
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "cluster/declaration.h"
 #include "cluster/hba.h"
 
 bool way_back_is_guard(const char *name)
@@ -40,7 +41,10 @@ static json_t *parse(const json_t *lines)
 {
     json_t *rules = json_array();
     JSON_EACH (line, lines) {
-        json_t *rule = hba_parse(json_string_value(line));
+        const char *text = json_string_value(line);
+        const enum rule_role role = declaration_take_role(&text);
+        json_t *rule = hba_parse(text);
+        (void)json_object_set_new(rule, "on", json_integer(role));
         (void)json_array_append_new(rules, rule != NULL ? rule : json_null());
     }
     return rules;
@@ -190,5 +194,14 @@ json_t *way_back_compose(const json_t *good, const json_t *failed, unsigned kept
         (void)json_object_set(result, "nodes", nodes);
     }
     json_decref(nodes);
+    for (enum rule_role role = 0; role < ON_ANY; role++) {
+        const char *name = rule_role_names[role];
+        const json_t *before = json_object_get(good, name), *after = json_object_get(failed, name);
+        if (before != NULL || after != NULL) {
+            json_t *scope = compose_scope(before, after, kept, reason);
+            (void)json_object_set_new(result, name, json_pack("{s:O}", "hba", json_object_get(scope, "hba")));
+            json_decref(scope);
+        }
+    }
     return result;
 }

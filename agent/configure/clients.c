@@ -8,6 +8,7 @@
 
 #include "agent/declared.h"
 #include "agent/local_pooler.h"
+#include "agent/role_rules.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -139,7 +140,8 @@ static json_t *predict_rules(struct job *job, json_t *rules, const char *path, c
                              const json_t *settings)
 {
     static const char begin[] = "# BEGIN pgregent " DECLARED_BLOCK "\n";
-    json_t *predicted = json_copy(rules), *new = parse_lines(declared_format(settings, DECLARED_HBA));
+    const enum rule_role role = role_rules_find_role(job->data);
+    json_t *predicted = json_copy(rules), *new = parse_lines(declared_format(settings, DECLARED_HBA, role));
     char *texts[2] = {file_load(path)};
     size_t places[2];
     job_require(job, texts[0] != NULL, "read", path);
@@ -152,7 +154,7 @@ static json_t *predict_rules(struct job *job, json_t *rules, const char *path, c
         places[i] = json_array_size(parse_lines(texts[i]));
         free(texts[i]);
     }
-    for (size_t n = json_array_size(parse_lines(declared_format(present, DECLARED_HBA))); n > 0; n--) {
+    for (size_t n = json_array_size(parse_lines(declared_format(present, DECLARED_HBA, role))); n > 0; n--) {
         (void)json_array_remove(predicted, places[0]);
     }
     for (size_t i = 0; i < json_array_size(new); i++) {

@@ -11,6 +11,7 @@
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
 #include "agent/worker/local.h"
+#include "base/block.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
 #include "cluster/permission.h"
@@ -103,6 +104,9 @@ static void require_permitted_rules(struct job *job, const struct change *change
     for (size_t i = 0; i < json_array_size(rules); i++) {
         const char *rule = json_string_value(json_array_get(rules, i)), *word = NULL;
         struct names roles = {0};
+        if (file == DECLARED_HBA) {
+            (void)declaration_take_role(&rule);
+        }
         (void)(file == DECLARED_HBA ? permits_hba_rule(&job->config->allowed, rule, &word)
                                     : permits_ident_rule(&job->config->allowed, rule, &roles, &word));
         for (size_t n = 0; word == NULL && n < roles.n; n++) {
@@ -115,6 +119,24 @@ static void require_permitted_rules(struct job *job, const struct change *change
                                word);
         }
     }
+}
+
+/* A trial shows what the rules do to pgregent's logins only while each node keeps its role. */
+static void require_own_rules(struct job *job, const struct change *change)
+{
+    const char *path = change->paths.of[DECLARED_HBA];
+    char *text =
+        declaration_has_roles(change->settings) && differs(change, DECLARED_HBA) ? file_load(path) : NULL;
+    if (text != NULL && block_skip(text, "roles") == NULL) {
+        job_refuse(
+            job,
+            PROBLEM(.code = SETTINGS_REJECTED,
+                    .message = PHRASE("%s has no block of rules for pgregent's roles", path),
+                    .detail = "A rule for the primary or the standbys could lock them out in a failover.",
+                    .hint =
+                        "Put their rules at the top, between the lines \"# BEGIN pgregent roles\" and \"# END pgregent roles\"."));
+    }
+    free(text);
 }
 
 /* A value that the node has already is the choice of its own operator. */
@@ -193,13 +215,12 @@ static void read_change(struct job *job, struct change *ret_change)
     if (!json_is_object(given)) {
         job_refuse(job, PROBLEM(.code = "request_invalid", .message = "the request has no settings"));
     }
-    if (declaration_check_settings(given, &err) != ERR_OK ||
-        declaration_read(json_pack("{s:{s:O}}", "nodes", "own", given), &normal, &err) != ERR_OK) {
+    if (declaration_read_settings(given, &normal, &err) != ERR_OK) {
         job_refuse(job, error_problem(&err));
     }
     *ret_change = (struct change){.trial = trial_load(job->config),
                                   .version = json_count_at(job->arguments, "version"),
-                                  .settings = declaration_for_node(normal, "own")};
+                                  .settings = normal};
     find_paths(job, ret_change->trial, &ret_change->paths);
     ret_change->present = declared_read(&ret_change->paths);
     plan_altered(job, ret_change);
@@ -216,6 +237,7 @@ static void check(struct job *job, const struct change *change)
     const json_t *pending = json_object_get(change->trial, "pending");
     json_t *names = json_object(), *waiting = json_object();
     require_permitted(job, change);
+    require_own_rules(job, change);
     effect_add_names(names, change->present, change->settings);
     (void)json_object_update(names, change->altered);
     effect_drop_unchanged(job, names, json_object_get(change->settings, "parameters"));

@@ -6,6 +6,7 @@
 #include "agent/configure/effect.h"
 #include "agent/configure/snapshot.h"
 #include "agent/configure/staging.h"
+#include "agent/role_rules.h"
 #include "agent/server/journal.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/unit.h"
@@ -47,7 +48,8 @@ void rollback_write_files(struct job *job, json_t *trial)
     json_t *settings = trial_settings(trial);
     trial_read_paths(trial, &paths);
     for (enum declared_file file = 0; settings != NULL && file < DECLARED_NR; file++) {
-        job_require(job, declared_write(&paths, settings, file), "write", paths.of[file]);
+        job_require(job, declared_write(&paths, settings, file, role_rules_find_role(job->data)), "write",
+                    paths.of[file]);
         job_step(job, steps[file]);
     }
     json_decref(settings);

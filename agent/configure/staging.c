@@ -26,7 +26,7 @@ static void copy_file(struct job *job, struct staging *staging, const json_t *se
                       enum declared_file file)
 {
     const char *path = staging->paths->of[file];
-    char *old = file_load(path), *content = declared_format(settings, file);
+    char *old = file_load(path), *content = declared_format(settings, file, ON_ANY);
     job_require(job, old != NULL || (errno == ENOENT && file == DECLARED_IDENT), "read", path);
     char *text = declared_block_put(old != NULL ? old : "", content, file == DECLARED_CONFIG);
     put(job,

@@ -206,7 +206,7 @@ static char *compose_users(const char *text, json_t *roles, struct console_chang
 
 /* The rules take long with many roles, so they are kept. */
 static struct {
-    json_t *policy, *entries, *findings;
+    json_t *policy, *declared, *entries, *findings;
     char *lines;
 } last;
 
@@ -214,15 +214,20 @@ static struct {
 static const char *derive_rules(struct pool_update *update, json_t *entries)
 {
     const struct primary_view *primary = update->primary;
-    if (primary->policy != last.policy || !json_equal(entries, last.entries)) {
+    if (primary->policy != last.policy || update->declared != last.declared ||
+        !json_equal(entries, last.entries)) {
         const bool has_rules = json_object_get(primary->policy, "rules") != NULL;
         json_decref(last.policy);
+        json_decref(last.declared);
         json_decref(last.entries);
         json_decref(last.findings);
         free(last.lines);
         last.policy = json_incref(primary->policy);
+        last.declared = json_incref(update->declared);
         last.entries = json_incref(entries);
-        last.lines = has_rules ? pool_rules_format(last.policy, primary->settings.access, entries) : NULL;
+        last.lines = has_rules
+                         ? pool_rules_format(last.policy, last.declared, primary->settings.access, entries)
+                         : NULL;
         last.findings =
             has_rules ? pool_rules_review(last.policy, primary->settings.access, entries, primary->address)
                       : NULL;
@@ -278,7 +283,7 @@ static bool is_settled(const struct pool_update *update)
 {
     struct stat inputs[POOL_INPUTS_NR];
     bool is = time(NULL) < update->settled_until_s && update->primary->policy == last.policy &&
-              *update->console.verifier == '\0';
+              update->declared == last.declared && *update->console.verifier == '\0';
     look_at_inputs(update, inputs);
     for (int i = 0; i < POOL_INPUTS_NR; i++) {
         is &= is_same(&inputs[i], &update->inputs[i]);

@@ -34,6 +34,7 @@ struct pool_update {
     struct agent_config config;
     json_t *roles, *databases; /* As pool_lists.h takes them. */
     const struct primary_view *primary;
+    json_t *declared; /* role_rules_declared() */
     struct console_change console;
 
     /* The results. Its JSON is borrowed until the next update. */

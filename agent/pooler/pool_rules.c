@@ -5,9 +5,11 @@
 #include <string.h>
 
 #include "agent/pooler/pool_lists.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/names.h"
 #include "base/problem_json.h"
+#include "cluster/declaration.h"
 #include "cluster/hba.h"
 #include "cluster/lockout.h"
 #include "cluster/policy.h"
@@ -47,9 +49,9 @@ static void write_lines(FILE *out, const json_t *rule, const struct names *pools
     }
 }
 
-/* @pools has the database of each name that a client can ask for. */
-static void write_rule_for(FILE *out, const json_t *rule, json_t *pools, const struct names *roles,
-                           const char *role, const json_t *groups)
+/* @pools has the database of each name that a client can ask for; with @are_all false, of some. */
+static void write_rule_for(FILE *out, const json_t *rule, json_t *pools, bool are_all,
+                           const struct names *roles, const char *role, const json_t *groups)
 {
     struct names found = {0};
     const char *name;
@@ -61,11 +63,11 @@ static void write_rule_for(FILE *out, const json_t *rule, json_t *pools, const s
             names_add(&found, name);
         }
     }
-    write_lines(out, rule, hba_lists(rule, "database", "all") ? NULL : &found, roles);
+    write_lines(out, rule, are_all && hba_lists(rule, "database", "all") ? NULL : &found, roles);
     names_release(&found);
 }
 
-static void write_rule(FILE *out, const json_t *rule, const json_t *policy, json_t *pools)
+static void write_rule(FILE *out, const json_t *rule, const json_t *policy, json_t *pools, bool are_all)
 {
     struct names roles = {0};
     const char *name;
@@ -79,11 +81,12 @@ static void write_rule(FILE *out, const json_t *rule, const json_t *policy, json
     if (hba_lists(rule, "database", "sameuser") || hba_lists(rule, "database", "samerole") ||
         hba_lists(rule, "database", "samegroup")) {
         for (size_t i = 0; i < roles.n; i++) {
-            write_rule_for(out, rule, pools, &(struct names){1, &roles.list[i]}, roles.list[i],
+            write_rule_for(out, rule, pools, are_all, &(struct names){1, &roles.list[i]}, roles.list[i],
                            policy_groups(policy, roles.list[i]));
         }
     } else {
-        write_rule_for(out, rule, pools, hba_lists(rule, "user_name", "all") ? NULL : &roles, "", NULL);
+        write_rule_for(out, rule, pools, are_all, hba_lists(rule, "user_name", "all") ? NULL : &roles, "",
+                       NULL);
     }
     names_release(&roles);
 }
@@ -109,10 +112,73 @@ static json_t *list_pools(const json_t *policy, json_t *entries)
     return pools;
 }
 
-char *pool_rules_format(const json_t *policy, enum pool_access access, json_t *entries)
+/* Takes @rules over. */
+static void write_rules(FILE *out, json_t *rules, enum pool_access access, const json_t *policy,
+                        json_t *pools, bool are_all)
 {
-    json_t *rules = pooled_rules(json_object_get(policy, "rules"), access),
-           *pools = list_pools(policy, entries);
+    json_t *pooled = pooled_rules(rules, access);
+    JSON_EACH (rule, pooled) {
+        write_rule(out, rule, policy, pools, are_all);
+    }
+    json_decref(pooled);
+    json_decref(rules);
+}
+
+static bool is_same_rule(const json_t *a, const json_t *b)
+{
+    static const char *const keys[] = {"type", "database", "user_name", "auth_method"};
+    bool is = strcmp(hba_subnet(a, (char[PHRASE_SIZE]){0}), hba_subnet(b, (char[PHRASE_SIZE]){0})) == 0;
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        is &= json_equal(json_object_get(a, keys[i]), json_object_get(b, keys[i]));
+    }
+    return is;
+}
+
+/* A new array of what @policy would have on a standby. */
+static json_t *list_standby_rules(const json_t *policy, const json_t *declared)
+{
+    json_t *rules = json_copy(json_object_get(policy, "rules"));
+    size_t n_added = 0;
+    JSON_EACH (line, declared) {
+        const char *text = json_string_value(line);
+        const enum rule_role role = declaration_take_role(&text);
+        json_t *rule = hba_parse(text);
+        size_t i = n_added;
+        if (role == ON_STANDBYS) {
+            n_added += json_array_insert(rules, n_added, rule) == 0;
+        } else if (role == ON_PRIMARY) {
+            while (i < json_array_size(rules) && !is_same_rule(rule, json_array_get(rules, i))) {
+                i++;
+            }
+            (void)json_array_remove(rules, i);
+        }
+        json_decref(rule);
+    }
+    return rules;
+}
+
+/* The last line keeps their clients from the primary's rules, which follow. */
+static void write_standby_pools(FILE *out, const json_t *policy, const json_t *declared,
+                                enum pool_access access, json_t *entries)
+{
+    json_t *pools = json_object(), *entry;
+    const char *name;
+    json_object_foreach(entries, name, entry)
+    {
+        if (json_is_false(json_object_get(entry, "is_on_primary"))) {
+            (void)json_object_set_nocheck(pools, name, json_object_get(entry, "database"));
+        }
+    }
+    write_rules(out, list_standby_rules(policy, declared), access, policy, pools, false);
+    write_rules(out, json_pack("[o]", hba_parse("host all all all reject")), ACCESS_RULES, policy, pools,
+                false);
+    json_decref(pools);
+}
+
+char *pool_rules_format(const json_t *policy, const json_t *declared, enum pool_access access,
+                        json_t *entries)
+{
+    json_t *pools = list_pools(policy, entries);
     char *text;
     size_t length;
     FILE *out = open_memstream(&text, &length);
@@ -120,13 +186,13 @@ char *pool_rules_format(const json_t *policy, enum pool_access access, json_t *e
         abort();
     }
     (void)fputs(CONSOLE_RULES, out);
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        write_rule(out, json_array_get(rules, i), policy, pools);
+    if (declared != NULL) {
+        write_standby_pools(out, policy, declared, access, entries);
     }
+    write_rules(out, json_incref(json_object_get(policy, "rules")), access, policy, pools, true);
     if (fclose(out) != 0) {
         abort();
     }
-    json_decref(rules);
     json_decref(pools);
     return text;
 }

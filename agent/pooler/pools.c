@@ -21,6 +21,7 @@
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizer.h"
 #include "agent/pooler/stale_keys.h"
+#include "agent/role_rules.h"
 #include "base/clock.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"
@@ -61,7 +62,7 @@ static struct {
     bool is_busy, is_reload_due, is_renewal_due;
     bool is_asked;   /* A worker waits for this round (REFRESH_TAKEN_FILE). */
     bool is_current; /* This round has put the present state into the files. */
-    json_t *findings;
+    json_t *findings, *declared;
     struct names privileged; /* Roles. */
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
     struct asker local, primary;
@@ -317,6 +318,8 @@ static void on_view(const struct primary_view *view, bool is_outdated)
 {
     pools.is_renewal_due |= is_outdated;
     pools.update.primary = view;
+    json_decref(pools.declared);
+    pools.update.declared = pools.declared = json_incref(role_rules_declared());
     pools.err.code = ERR_OK;
     (void)uv_queue_work(pools.agent->loop, &pools.work, update_files, on_updated);
 }

@@ -20,6 +20,7 @@
 #include "agent/process/ports.h"
 #include "agent/process/revocations.h"
 #include "agent/process/verbs.h"
+#include "agent/role_rules.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/wal_reader.h"
 #include "agent/supervisor/health_check.h"
@@ -239,6 +240,7 @@ static int serve_unit(int option)
     }
     if (option == 'B') {
         slot_files_hold(&agent.config);
+        role_rules_prepare(&agent.config);
         return EXIT_SUCCESS;
     }
     planned_stop_announce(&agent.config);

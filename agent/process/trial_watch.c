@@ -10,6 +10,7 @@
 #include "agent/lock.h"
 #include "agent/process/operation.h"
 #include "agent/process/parts.h"
+#include "agent/role_rules.h"
 #include "base/clock.h"
 #include "base/container.h"
 #include "cluster/way_back.h"
@@ -158,5 +159,6 @@ void trial_watch_tick(struct agent *agent)
     watch.agent = agent;
     look_at_trial(agent, trial);
     look_at_files(trial);
+    role_rules_tick(agent, trial);
     json_decref(trial);
 }

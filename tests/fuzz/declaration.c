@@ -25,7 +25,10 @@ static void check_accepted(json_t *declaration)
     assert((json_array_size(keep_json(declaration_differences(NULL, again))) == 0) ==
            (json_object_size(again) == 0));
     assert(config_merge(NULL, declaration, merged) && json_equal(merged, declaration));
-    assert(declaration_check_settings(keep_json(declaration_for_node(declaration, "db2")), &err) == ERR_OK);
+    json_t *settings = keep_json(declaration_for_node(declaration, "db2"));
+    assert(declaration_read_settings(settings, &again, &err) == ERR_OK &&
+           json_equal(keep_json(again), settings));
+    assert(declaration_has_roles(settings) == declaration_has_roles(declaration));
 }
 
 static void check(const json_t *json)

@@ -223,6 +223,24 @@ static void compare_rules(const struct cluster_snapshot *cluster, uint32_t node,
     free(own.list);
 }
 
+/* Adds the rules that are declared for @owner and not for @other. One of them is @candidate, and one the primary. */
+static void list_node_rules(const struct cluster_snapshot *cluster, uint32_t candidate, uint32_t owner,
+                            uint32_t other, json_t *list)
+{
+    struct access_rules own = {0}, others = {0};
+    rules_read_declared(&own, FILE_HBA, declared_for_node(cluster, owner));
+    rules_read_declared(&others, FILE_HBA, declared_for_node(cluster, other));
+    for (size_t i = 0; i < own.n; i++) {
+        if (rules_find(&others, &own.list[i]) == NULL) {
+            (void)json_array_append_new(
+                list, json_pack("{s:s, s:s, s:o}", "node", name_of(cluster, candidate), "declared_for",
+                                name_of(cluster, owner), "rule", encode(PHRASE("%.400s", own.list[i].text))));
+        }
+    }
+    rules_release(&own);
+    rules_release(&others);
+}
+
 /* --- The cluster */
 
 bool drift_is_compared(const struct cluster_snapshot *cluster, uint32_t node)
@@ -253,7 +271,7 @@ static void add_gap(json_t *gaps, const char *node, const char *file, const char
 
 json_t *drift_compare(const struct cluster_snapshot *cluster)
 {
-    json_t *compared = json_array(), *list = json_array(), *gaps = json_array();
+    json_t *compared = json_array(), *list = json_array(), *gaps = json_array(), *node_rules = json_array();
     for (uint32_t node = 0; node < NODES_MAX; node++) {
         const struct snapshot *snapshot = &cluster->nodes[node];
         json_t *overridden = json_object();
@@ -271,8 +289,13 @@ json_t *drift_compare(const struct cluster_snapshot *cluster)
                 compare_rules(cluster, node, file, list);
             }
         }
+        if (drift_is_file_compared(cluster, node, FILE_HBA)) {
+            list_node_rules(cluster, node, cluster->record->primary, node, node_rules);
+            list_node_rules(cluster, node, node, cluster->record->primary, node_rules);
+        }
         json_decref(overridden);
     }
-    return json_pack("{s:s, s:o, s:o, s:o}", "primary", name_of(cluster, cluster->record->primary),
-                     "compared", compared, "differences", list, "not_compared", gaps);
+    return json_pack("{s:s, s:o, s:o, s:o, s:o}", "primary", name_of(cluster, cluster->record->primary),
+                     "compared", compared, "differences", list, "node_rules", node_rules, "not_compared",
+                     gaps);
 }

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/memory.h"
+#include "cluster/declaration.h"
 
 static const char *const own_patterns[] = {
     /* Addresses, names and paths */
@@ -146,6 +147,9 @@ struct access_rules shared_rules(const struct cluster_snapshot *cluster, uint32_
     struct access_rules own = {0}, shared = {.list = allocate((all->n + 1) * sizeof *all->list)};
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         rules_read_declared(&own, file, (apart & NODE_BIT(i)) != 0 ? declared_for_node(cluster, i) : NULL);
+    }
+    for (enum rule_role role = 0; role < ON_ANY; role++) {
+        rules_read_declared(&own, file, json_object_get(cluster->declaration, rule_role_names[role]));
     }
     for (size_t i = 0; i < all->n; i++) {
         const struct access_rule *rule = &all->list[i];

@@ -21,8 +21,8 @@ bool parameter_is_exempt(const struct cluster_snapshot *cluster, uint32_t node, 
 /* Does diagnosis/check/compare.c report a difference in it already? */
 bool parameter_is_checked(const struct cluster_snapshot *cluster, uint32_t node, const char *name);
 
-/* The rules of @node, apart from pgregent's and those that are declared for one of the nodes in @apart. They are
- * borrowed, so only free() the list. */
+/* The rules of @node, apart from pgregent's and those that are declared for a role or for one of the nodes in @apart.
+ * They are borrowed, so only free() the list. */
 struct access_rules shared_rules(const struct cluster_snapshot *cluster, uint32_t node, enum rule_file file,
                                  nodeset apart);
 

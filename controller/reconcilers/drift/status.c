@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/names.h"
 #include "base/problem_json.h"
@@ -98,6 +99,30 @@ static void add_overridden(const struct summary *it, const char *cluster, json_t
                     cluster)));
 }
 
+/* They are no drift, so only a switchover tells of them. */
+static void add_node_rules(const json_t *drift, const char *candidate, json_t *problems)
+{
+    struct names rules = {0};
+    JSON_EACH (it, json_object_get(drift, "node_rules")) {
+        if (candidate != NULL && json_text_is(it, "node", candidate)) {
+            names_add(&rules,
+                      PHRASE("\"%s\" on %s", json_text_at(it, "rule"), json_text_at(it, "declared_for")));
+        }
+    }
+    if (rules.n > 0) {
+        problem_list_add(
+            problems, REPORT_WARNING, candidate,
+            PROBLEM(.code = "rule_stays_on_node", .subject = candidate,
+                    .message = PHRASE("%s may admit or refuse other clients than primary %s", candidate,
+                                      json_text_at(drift, "primary")),
+                    .detail = TEXT("A rule that is declared for one node stays there: %s.",
+                                   JOIN(&rules, RULES_SHOWN, "")),
+                    .hint =
+                        "To let a rule follow a switchover, declare it with \"pgregent config set --on primary\" or \"--on standbys\" instead of --node."));
+    }
+    names_release(&rules);
+}
+
 void drift_list_problems(const json_t *drift, const char *cluster, const char *candidate, json_t *problems)
 {
     struct summary differing = summarize(drift, candidate, false),
@@ -108,6 +133,7 @@ void drift_list_problems(const json_t *drift, const char *cluster, const char *c
     if (overridden.names.n > 0) {
         add_overridden(&overridden, cluster, problems);
     }
+    add_node_rules(drift, candidate, problems);
     release_summary(&differing);
     release_summary(&overridden);
 }

@@ -108,7 +108,8 @@ enum reach memo_trial_reach(const json_t *memo)
         const char *name = json_text_at(change, "name");
         const bool is_rule = json_text_is(change, "section", "hba");
         /* The agents see for themselves when the primary's rules change. */
-        if (starts_with(name, POOL_PREFIX) || (is_rule && *json_text_at(change, "node") == '\0')) {
+        if (starts_with(name, POOL_PREFIX) ||
+            (is_rule && *json_text_at(change, "node") == '\0' && !json_text_is(change, "on", "standbys"))) {
             reach = REACH_POOLERS;
         } else if (is_rule || is_read_at_login(name)) {
             return REACH_POOLED_SESSIONS;

@@ -79,7 +79,9 @@ static bool is_current(struct settings_order *order, const json_t *memo)
 static bool is_supported(struct settings_state *state, const struct core *core)
 {
     struct kept_problem why;
-    if (conflicts_find(state->host, core, INTENT_CHECK_SETTINGS, &why)) {
+    if (conflicts_find(state->host, core, INTENT_CHECK_SETTINGS, &why) ||
+        (declaration_has_roles(state->order.declaration) &&
+         conflicts_find(state->host, core, INTENT_USE_FORMAT_5, &why))) {
         return refuse(&state->order, problem_borrow(&why));
     }
     return config_has_agents(state->host->config, core->cluster) ||
@@ -292,10 +294,13 @@ static void begin_check(struct settings_state *state, const struct core *core)
                   PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = name,
                           .message = PHRASE("the agent of %s is unreachable", name),
                           .hint = PHRASE("%s.", report_how_to_see_agent())));
-    } else if (json_is_null(said)) {
+    } else if (json_is_null(said) || (declaration_has_roles(order->declaration) &&
+                                      !json_is_true(json_object_get(said, "knows_roles")))) {
         (void)refuse(order,
                      PROBLEM(.code = REASON_AGENT_TOO_OLD, .subject = name,
-                             .message = PHRASE("the agent of %s is too old for declared settings", name),
+                             .message = PHRASE("the agent of %s is too old for %s", name,
+                                               json_is_null(said) ? "declared settings"
+                                                                  : "rules for the primary or the standbys"),
                              .hint = "Upgrade pgregent on its host and restart pgregent-agent."));
     } else {
         note_versions(order, said);

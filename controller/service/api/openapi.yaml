@@ -1868,6 +1868,16 @@ components:
               expected: {type: string, nullable: true, description: "The primary's value, or the declared one."}
               checked: {type: boolean, description: "A check of its own warns of it, so config_drift does not."}
               text: {type: string}
+        node_rules:
+          type: array
+          description: The rules that are declared for only one of a candidate and the primary. They are no drift.
+          items:
+            type: object
+            required: [node, declared_for, rule]
+            properties:
+              node: {type: string, description: The candidate.}
+              declared_for: {type: string}
+              rule: {type: string, description: Without its options.}
         not_compared:
           type: array
           items:
@@ -1998,6 +2008,8 @@ components:
             parameters: &parameters {type: object, additionalProperties: {type: string}}
             hba: &rules {type: array, items: {type: string}}
             ident: *rules
+            primary: &roleRules {type: object, properties: {hba: *rules}}
+            standbys: *roleRules
             nodes:
               type: object
               additionalProperties: {type: object, properties: {parameters: *parameters, hba: *rules, ident: *rules}}
@@ -2017,6 +2029,7 @@ components:
             required: [node, section, name, from, to]
             properties:
               node: {type: string, nullable: true, description: Null for the whole cluster.}
+              "on": {type: string, enum: [primary, standbys], description: Only for a rule that is declared for those.}
               section: {type: string, enum: [parameters, hba, ident]}
               name: {type: string, nullable: true, description: Null for a rule.}
               from: {$ref: "#/components/schemas/Text"}

@@ -209,11 +209,17 @@ void section_report(struct exchange *exchange, bool is_conditional)
     exchange->changes_rest = json_array_size(changes) > 0;
     JSON_EACH (it, differences) {
         const char *node = json_string_value(json_object_get(it, "node")),
+                   *on = json_string_value(json_object_get(it, "on")),
                    *name = json_string_value(json_object_get(it, "name"));
-        json_t *key =
-            json_sprintf(DECLARATION_KEY "%s%s.%s%s%s", node == NULL ? "" : ".nodes.",
-                         node == NULL ? "" : node, json_string_value(json_object_get(it, "section")),
-                         name == NULL ? "" : ".", name == NULL ? "" : name);
+        json_t *key = json_sprintf(DECLARATION_KEY "%s%s.%s%s%s",
+                                   node != NULL ? ".nodes."
+                                   : on != NULL ? "."
+                                                : "",
+                                   node != NULL ? node
+                                   : on != NULL ? on
+                                                : "",
+                                   json_string_value(json_object_get(it, "section")), name == NULL ? "" : ".",
+                                   name == NULL ? "" : name);
         (void)json_array_append_new(changes, json_pack("{s:o, s:O, s:O, s:n}", "key", key, "before",
                                                        json_object_get(it, "from"), "after",
                                                        json_object_get(it, "to"), "default"));

@@ -116,7 +116,7 @@ def test_revert_and_timeout_bring_alter_system_back(server):
     server.sql("ALTER SYSTEM SET search_path = '$user', 'a, b'")
     server.configure(work_mem="2MB")
     assert declare(server, 1, work_mem="64MB", search_path="app") == {
-        "version": 1, "good": 1, "state": "good", "pending": []}
+        "version": 1, "good": 1, "state": "good", "pending": [], "knows_roles": True}
     assert server.value("SHOW work_mem") == "64MB"
     assert configure(server, "revert", 1)["result"]["settings"]["version"] == 0
     assert (server.value("SHOW work_mem"), server.value("SHOW search_path")) == ("2MB", '"$user", "a, b"')
@@ -168,7 +168,8 @@ def test_standby_keeps_the_limit_of_its_primary(servers):
     declare(pg2, 2, max_connections="100")
     assert send(pg2, "demote")["code"] == send(pg2, "start")["code"] == 0
     assert pg2.value("SHOW max_connections") == "450"
-    assert status(pg2) == {"version": 2, "good": 0, "state": "pending_restart", "pending": ["max_connections"]}
+    assert status(pg2) == {"version": 2, "good": 0, "state": "pending_restart", "pending": ["max_connections"],
+                           "knows_roles": True}
 
 
 @pytest.mark.on_request

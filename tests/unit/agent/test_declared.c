@@ -38,7 +38,7 @@ static void assert_file(const char *name, const char *expected)
 static void write_all_files(const json_t *wanted)
 {
     for (enum declared_file file = 0; file < DECLARED_NR; file++) {
-        assert_true(declared_write(&paths, wanted, file));
+        assert_true(declared_write(&paths, wanted, file, ON_PRIMARY));
     }
 }
 

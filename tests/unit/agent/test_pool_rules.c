@@ -31,7 +31,7 @@ static void check_lines(const char *rules, enum pool_access access, const char *
 {
     json_t *policy = make_policy(rules),
            *entries = database_list_read("app_ro = host=a port=1 dbname=app\n", "");
-    char *lines = pool_rules_format(policy, access, entries);
+    char *lines = pool_rules_format(policy, NULL, access, entries);
     assert_true(starts_with(lines, "local pgbouncer "));
     assert_string_equal(strstr(lines, "::/0 md5\n") + strlen("::/0 md5\n"), wanted);
     free(lines);
