@@ -1,5 +1,5 @@
 agent_sources = files('activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c',
-  'postmaster.c', 'local_pooler.c', 'role_rules.c', 'settings.c', 'trial.c')
+  'postmaster.c', 'local_pooler.c', 'settings.c', 'trial.c')
 foreach directory : ['backup', 'barrier', 'configure', 'data', 'discarded', 'health', 'nocancel', 'pooler', 'process',
     'repair', 'repository', 'routing', 'server', 'supervisor', 'wal', 'worker']
   subdir(directory)

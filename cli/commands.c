@@ -161,7 +161,8 @@ const struct command operation_commands[] = {
      .more =
          "Each server checks the change. Then one standby tries it, and the others follow. If a server fails or\n"
          "refuses logins, all go back, and the command exits with 1. Write values as in postgresql.conf.\n"
-         "The leader does the work: if you interrupt the command, run it again to follow the rest.",
+         "The leader does the work: if you interrupt the command, run it again to follow the rest.\n"
+         "A rule with --on follows each switchover and failover. One with --node stays on that node.",
      .takes_any_text = true},
     {.name = "config unset",
      .purpose = PURPOSE_CONFIGURE,

@@ -213,7 +213,7 @@ void lockout_add_login(json_t *logins, const char *role, const char *database, c
                   json_string_nocheck(database), "address", address, "tls", has_tls));
 }
 
-json_t *lockout_read_clients(PGconn *console, pg_patience_cb keeps_waiting, void *data)
+json_t *lockout_read_clients(PGconn *console, json_t *readers, pg_patience_cb keeps_waiting, void *data)
 {
     struct error err;
     PGresult *entries = pg_blocking_run(console, "SHOW DATABASES", keeps_waiting, data, &err);
@@ -228,7 +228,8 @@ json_t *lockout_read_clients(PGconn *console, pg_patience_cb keeps_waiting, void
         const char *pool = pg_cell(clients, row, "database"), *address = pg_cell(clients, row, "addr");
         const bool is_local = starts_with(address, "unix");
         if (strcmp(pool, "pgbouncer") != 0) {
-            lockout_add_login(logins, pg_cell(clients, row, "user"), json_text_at(databases, pool),
+            lockout_add_login(readers != NULL && ends_with(pool, "_ro") ? readers : logins,
+                              pg_cell(clients, row, "user"), json_text_at(databases, pool),
                               is_local ? "127.0.0.1" : address,
                               is_local || *pg_cell(clients, row, "tls") != '\0');
         }

@@ -18,8 +18,8 @@ bool lockout_finds_pooler(const json_t *policy, const json_t *before, const json
 /* Logins are an object with a description of each as its key. @address is "" for the Unix socket. */
 void lockout_add_login(json_t *logins, const char *role, const char *database, const char *address,
                        bool has_tls);
-/* New logins, of the clients that a PgBouncer has. */
-json_t *lockout_read_clients(PGconn *console, pg_patience_cb keeps_waiting, void *data);
+/* New logins, of the clients that a PgBouncer has. Those of read pools are added to @readers instead, unless that is NULL. */
+json_t *lockout_read_clients(PGconn *console, json_t *readers, pg_patience_cb keeps_waiting, void *data);
 
 struct lockouts {
     unsigned n;

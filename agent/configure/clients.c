@@ -6,9 +6,9 @@
 #include <string.h>
 #include <uv.h>
 
+#include "agent/configure/role_rules.h"
 #include "agent/declared.h"
 #include "agent/local_pooler.h"
-#include "agent/role_rules.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -25,12 +25,12 @@ enum { CONSOLE_MS = 5000, REFRESH_MS = 12000, LOOK_EVERY_MS = 20 };
 struct review {
     struct job *job;
     const char *ini; /* "" unless the agent keeps PgBouncer's lists. */
-    bool has_pooler, keeps_rules;
+    bool has_pooler, keeps_rules, has_roles;
     char address[NI_MAXHOST]; /* Of this host; "": unknown. */
     json_t *policy;
     struct {
         struct pool_settings pools;
-        json_t *rules;
+        json_t *rules, *rules_on[ON_ANY]; /* As this server has them, and as it would in each role. */
     } before, after;
 };
 
@@ -137,10 +137,10 @@ static json_t *parse_lines(char *text)
 
 /* pg_hba_file_rules shows only the file in place, so the declared rules are exchanged in its result. */
 static json_t *predict_rules(struct job *job, json_t *rules, const char *path, const json_t *present,
-                             const json_t *settings)
+                             const json_t *settings, enum rule_role role)
 {
     static const char begin[] = "# BEGIN pgregent " DECLARED_BLOCK "\n";
-    const enum rule_role role = role_rules_find_role(job->data);
+    char *old = declared_format(present, DECLARED_HBA, role_rules_find_role(job->data));
     json_t *predicted = json_copy(rules), *new = parse_lines(declared_format(settings, DECLARED_HBA, role));
     char *texts[2] = {file_load(path)};
     size_t places[2];
@@ -154,7 +154,7 @@ static json_t *predict_rules(struct job *job, json_t *rules, const char *path, c
         places[i] = json_array_size(parse_lines(texts[i]));
         free(texts[i]);
     }
-    for (size_t n = json_array_size(parse_lines(declared_format(present, DECLARED_HBA, role))); n > 0; n--) {
+    for (size_t n = json_array_size(parse_lines(old)); n > 0; n--) {
         (void)json_array_remove(predicted, places[0]);
     }
     for (size_t i = 0; i < json_array_size(new); i++) {
@@ -193,7 +193,7 @@ static json_t *list_sessions(struct job *job)
     return logins;
 }
 
-static json_t *list_pooled_clients(const struct agent_config *config)
+static json_t *list_pooled_clients(const struct agent_config *config, json_t *readers)
 {
     char directory[PATH_SIZE_MAX];
     uint32_t port = 0;
@@ -202,7 +202,7 @@ static json_t *list_pooled_clients(const struct agent_config *config)
     PGconn *console = PQconnectdbParams(
         (const char *[]){"host", "port", "user", "dbname", "connect_timeout", NULL},
         (const char *[]){directory, TEXT("%u", port), "pgbouncer", "pgbouncer", "3", NULL}, 0);
-    json_t *logins = lockout_read_clients(console, pg_until, &deadline_ms);
+    json_t *logins = lockout_read_clients(console, readers, pg_until, &deadline_ms);
     PQfinish(console);
     return logins;
 }
@@ -217,13 +217,18 @@ static bool finds_lockout(const struct review *review, struct kept_problem *ret_
     }
     lockout_find_clients(review->policy, before, after, list_sessions(review->job), &others, &named);
     if (review->keeps_rules) {
-        json_t *clients = list_pooled_clients(review->job->config);
+        json_t *readers = json_object(),
+               *clients = list_pooled_clients(review->job->config, review->has_roles ? readers : NULL);
         if (*review->address !=
             '\0') { /* The controllers' test stands for the clients that are not connected now. */
             lockout_add_login(clients, PROBE_ROLE, PROBE_DATABASE, review->address, true);
         }
-        lockout_find_clients(review->policy, pooled_rules(before, review->before.pools.access),
-                             pooled_rules(after, review->after.pools.access), clients, &others, &named);
+        for (enum rule_role role = 0; role < ON_ANY; role++) {
+            lockout_find_clients(review->policy,
+                                 pooled_rules(review->before.rules_on[role], review->before.pools.access),
+                                 pooled_rules(review->after.rules_on[role], review->after.pools.access),
+                                 role == ON_PRIMARY ? clients : readers, &others, &named);
+        }
     }
     if (named.n > 0) {
         warn(review, PROBLEM(.code = "clients_locked_out",
@@ -289,7 +294,14 @@ void clients_check_change(struct job *job, const char *hba_path, const json_t *p
         PQclear(result);
     }
     if (review.before.rules != NULL) {
-        review.after.rules = predict_rules(job, review.before.rules, hba_path, present, settings);
+        for (enum rule_role role = 0; role < ON_ANY; role++) {
+            review.before.rules_on[role] =
+                predict_rules(job, review.before.rules, hba_path, present, present, role);
+            review.after.rules_on[role] =
+                predict_rules(job, review.before.rules, hba_path, present, settings, role);
+        }
+        review.after.rules = review.after.rules_on[role_rules_find_role(job->data)];
+        review.has_roles = declaration_has_roles(present) || declaration_has_roles(settings);
         find_address(&review);
         check_rules(&review);
     }

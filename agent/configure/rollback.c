@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "agent/configure/effect.h"
+#include "agent/configure/role_rules.h"
 #include "agent/configure/snapshot.h"
 #include "agent/configure/staging.h"
-#include "agent/role_rules.h"
 #include "agent/server/journal.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/unit.h"

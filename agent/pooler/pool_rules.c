@@ -165,7 +165,7 @@ static void write_standby_pools(FILE *out, const json_t *policy, const json_t *d
     const char *name;
     json_object_foreach(entries, name, entry)
     {
-        if (json_is_false(json_object_get(entry, "is_on_primary"))) {
+        if (ends_with(name, "_ro") && json_is_false(json_object_get(entry, "is_on_primary"))) {
             (void)json_object_set_nocheck(pools, name, json_object_get(entry, "database"));
         }
     }

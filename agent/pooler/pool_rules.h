@@ -8,7 +8,7 @@
 
 /* Its lines, which the caller frees. PgBouncer matches the names of @entries (database_list_read()) and knows neither
  * groups nor patterns, so each rule lists those of @policy that it has now. With @declared (role_rules_declared()),
- * the entries that do not lead to the primary get the rules for the standbys in place of those for the primary. */
+ * the read pools that do not lead to the primary get the rules for the standbys in place of those for the primary. */
 char *pool_rules_format(const json_t *policy, const json_t *declared, enum pool_access access,
                         json_t *entries);
 

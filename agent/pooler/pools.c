@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "agent/asker.h"
+#include "agent/configure/role_rules.h"
 #include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
@@ -21,7 +22,6 @@
 #include "agent/pooler/pool_lists.h"
 #include "agent/pooler/pool_sizer.h"
 #include "agent/pooler/stale_keys.h"
-#include "agent/role_rules.h"
 #include "base/clock.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"

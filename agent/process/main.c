@@ -9,6 +9,7 @@
 
 #include "agent/anchor.h"
 #include "agent/barrier/barrier.h"
+#include "agent/configure/role_rules.h"
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
 #include "agent/lock.h"
@@ -20,7 +21,6 @@
 #include "agent/process/ports.h"
 #include "agent/process/revocations.h"
 #include "agent/process/verbs.h"
-#include "agent/role_rules.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/wal_reader.h"
 #include "agent/supervisor/health_check.h"

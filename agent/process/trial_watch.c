@@ -4,13 +4,13 @@
 #include <string.h>
 
 #include "agent/asker.h"
+#include "agent/configure/role_rules.h"
 #include "agent/configure/rollback.h"
 #include "agent/configure/snapshot.h"
 #include "agent/health/health.h"
 #include "agent/lock.h"
 #include "agent/process/operation.h"
 #include "agent/process/parts.h"
-#include "agent/role_rules.h"
 #include "base/clock.h"
 #include "base/container.h"
 #include "cluster/way_back.h"

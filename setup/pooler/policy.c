@@ -86,7 +86,7 @@ static json_t *read_clients(const struct setup *setup)
         PQconnectdb(text_printf("host=%s port=%s user=pgbouncer dbname=pgbouncer connect_timeout=5",
                                 quote_setting(path_parent(socket)), strrchr(socket, '.') + 1));
     act_as(&root_account);
-    json_t *logins = keep_json(lockout_read_clients(console, NULL, NULL));
+    json_t *logins = keep_json(lockout_read_clients(console, NULL, NULL, NULL));
     PQfinish(console);
     return logins;
 }

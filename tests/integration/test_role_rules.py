@@ -71,14 +71,16 @@ def watching_promotion(site, machines):
         thread.start()
     try:
         yield
-        wait_for(lambda: any(login[3] == "primary" for login in logins), "a promotion", site.patience_s)
+        promoted, *_, seen = wait_for(lambda: next((it for it in logins if it[3] == "primary"), None), "a promotion",
+                                      site.patience_s)
+        wait_for(lambda: len({it[1] for it in logins if it[0] is promoted and it[2] > seen}) == 2, "both roles try")
     finally:
         is_over.set()
         for thread in threads:
             thread.join()
-    promoted, *_, seen = next(login for login in logins if login[3] == "primary")
     outcomes = {(role, outcome) for machine, role, began, outcome, _ in logins if machine is promoted and began > seen}
     assert outcomes == {("report", "refused"), ("loader", "primary")}
+    assert not [login for login in logins if login[1] == "report" and login[3] == "primary"]
 
 
 def test_rules_follow_a_switchover_and_a_failover(lab):
@@ -115,8 +117,10 @@ def test_rules_need_no_controller_and_a_start_needs_no_agent(lab):
     # As after a copy of the primary's file.
     path = db1.value("SHOW hba_file")
     primarys = db1.path(path).read_text()
-    db2.path(path).write_text(primarys)
-    wait_for(lambda: db2.path(path).read_text() != primarys, "the agent switches the rules back")
+    with db2.full_disk(), db2.path(path).open("r+") as file:
+        file.write(primarys)
+        file.flush()
+        wait_for(lambda: db2.path(path).read_text() != primarys, "the agent switches the rules back")
     db3.run("systemctl stop pgregent-agent")
     db3.path(path).write_text(primarys)
     db3.run("systemctl restart 'postgresql@*'")
@@ -124,21 +128,18 @@ def test_rules_need_no_controller_and_a_start_needs_no_agent(lab):
     for machine in site.machines:
         check_server(site, machine, machine is db1)
 
-    with db2.full_disk():
-        db1.run(f"touch {db1.data}/standby.signal")
-        with watching_promotion(site, [db2]):
-            db2.sql("SELECT pg_promote()")
-            wait_for(lambda: log_in(site, db2, "loader") == "primary", "db2 admits loader")
-            check_server(site, db2, True)
+    db1.run(f"touch {db1.data}/standby.signal")
+    with watching_promotion(site, [db2]):
+        db2.sql("SELECT pg_promote()")
     check_server(site, db1, True)
 
 
 @pytest.mark.on_request
-def test_a_clone_and_a_new_order_of_rules(lab):
+def test_rules_keep_their_order_and_outlast_a_clone(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
     declare_rules(site)
-    db1.run("pgregent reclone main db3 --yes --wait")
+    db1.run("pgregent node reclone main db3 --yes --wait")
     check_both_routes(site)
 
     db1.run("pgregent config set --hba 'host all report,loader all scram-sha-256'")
@@ -165,6 +166,14 @@ def test_harmful_rules_are_refused(lab):
         for rule in "host all all all reject", "local all all reject":
             assert "rolled back" in db1.run(f"{declare} '{rule}'", expect=1)
     assert "--on primary" in db1.run("pgregent config set --node primary --hba 'host all a all reject'", expect=3)
+    for pooler, role, pool, harmless, harmful in ((db1, "report", "app_ro", "primary", "standbys"),
+                                                  (db2, "loader", "app", "standbys", "primary")):
+        with site.application.network():
+            session = psycopg2.connect(with_hosts(site.pooled_dsn, [pooler]), user=role, dbname=pool)
+        with contextlib.closing(session):
+            rule = "--dry-run --hba 'host app all 10.0.3.0/24 reject'"
+            db1.run(f"pgregent config set --on {harmless} {rule}")
+            assert f"{role} from" in db1.run(f"pgregent config set --on {harmful} {rule}", expect=3)
     db1.run("pgregent config set --on primary work_mem=8MB", expect=2)
     db1.run("pgregent config set --on db1 --hba 'host all a all reject'", expect=2)
     db1.run("pgregent config set --on primary --hba 'host all pgregent,pgregent_replicator all reject'")
@@ -176,13 +185,12 @@ def test_harmful_rules_are_refused(lab):
 
 
 @pytest.mark.on_request
-@pytest.mark.needs("release-0.4.0")
 def test_rules_for_a_role_wait_for_the_upgrade(lab):
     site = Installation(lab, release="0.4.0")
     db1, db2, db3 = site.machines
     create_roles(site)
     for machine in site.machines:
-        machine.replace_package()
+        machine.upgrade_pgregent()
     db1.run("systemctl restart pgregent-agent")
     assert "the leader is too old" in db1.run(REJECT_REPORT, expect=3)
     db1.run("systemctl restart pgregentd")

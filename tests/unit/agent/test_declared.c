@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "agent/configure/effect.h"
+#include "agent/configure/role_rules.h"
 #include "agent/configure/snapshot.h"
 #include "agent/server/own_files.h"
 #include "agent/settings.h"
@@ -252,6 +253,24 @@ static void test_values_are_shown_and_split_as_by_postgresql(void **state)
     names_release(&items);
 }
 
+static void test_only_the_rules_for_the_servers_role_are_in_force(void **state)
+{
+    (void)state;
+    json_object_set_new(settings, "hba", json_pack("[s, s, s]", "primary: p # why", "standbys: s", "both"));
+    write_all_files(settings);
+    assert_file("pg_hba.conf", OWN BEGIN " p # why" RULE_ROLE_MARK "primary\n#s" RULE_ROLE_MARK
+                                         "standbys\nboth\n" END "theirs\n");
+    put("standby.signal", "");
+    json_t *trial = json_pack("{s:{s:s}}", "paths", "hba", paths.of[DECLARED_HBA]);
+    assert_true(trial_save(&config, trial));
+    json_decref(trial);
+    role_rules_prepare(&config);
+    assert_file("pg_hba.conf", OWN BEGIN "#p # why" RULE_ROLE_MARK "primary\n s" RULE_ROLE_MARK
+                                         "standbys\nboth\n" END "theirs\n");
+    assert_true(declared_is_written(&paths, settings));
+    assert_false(declared_select(TEXT("#s" RULE_ROLE_MARK "standbys\n" BEGIN "#\n" END), ON_STANDBYS));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -265,6 +284,7 @@ int main(void)
         TEST(test_deadline_has_passed_after_a_reboot),
         TEST(test_restore_keeps_the_edits_and_what_pgregent_wrote),
         TEST(test_values_are_shown_and_split_as_by_postgresql),
+        TEST(test_only_the_rules_for_the_servers_role_are_in_force),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

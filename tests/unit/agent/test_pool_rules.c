@@ -93,6 +93,26 @@ static void test_rules_that_hide_the_pooler_are_found(void **state)
     assert_false(hides_pooler("hostnossl all all all reject\n" HOSTS "\nhost all all all reject"));
 }
 
+static void test_a_read_pool_has_the_rules_of_the_servers_that_it_leads_to(void **state)
+{
+    (void)state;
+    json_t *policy = make_policy("host all app 10.1.0.0 255.255.0.0 reject\nhost all app 10.0.0.0/8 md5"),
+           *declared = json_pack("[s, s]", "primary: host all app 10.1.0.0/16 reject",
+                                 "standbys: host all app 10.2.0.0/16 reject"),
+           *entries = json_pack("{s:{s:s, s:b}, s:{s:s, s:b}}", "app_ro", "database", "app", "is_on_primary",
+                                false, "staff_ro", "database", "staff", "is_on_primary", true);
+    char *lines = pool_rules_format(policy, declared, ACCESS_RULES, entries);
+    assert_string_equal(
+        strstr(lines, "::/0 md5\n") + strlen("::/0 md5\n"),
+        "host \"app_ro\" \"app\" 10.2.0.0/16 reject\nhost \"app_ro\" \"app\" 10.0.0.0/8 md5\n" ANYWHERE(
+            "\"app_ro\" all",
+            "reject") "host all \"app\" 10.1.0.0/16 reject\nhost all \"app\" 10.0.0.0/8 md5\n");
+    free(lines);
+    json_decref(policy);
+    json_decref(declared);
+    json_decref(entries);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -100,6 +120,7 @@ int main(void)
         cmocka_unit_test(test_what_cannot_be_carried_over_never_opens),
         cmocka_unit_test(test_an_upgraded_host_keeps_all_but_the_rejected),
         cmocka_unit_test(test_rules_that_hide_the_pooler_are_found),
+        cmocka_unit_test(test_a_read_pool_has_the_rules_of_the_servers_that_it_leads_to),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

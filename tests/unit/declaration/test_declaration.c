@@ -266,6 +266,27 @@ static void test_rules_that_an_agent_would_refuse_are_not_imported(void **state)
                           " \"pg_ident from rule 2 on (needs settings.allow in agent.yaml)\"]");
 }
 
+static void test_rules_for_a_role_stand_between_the_nodes_and_the_clusters(void **state)
+{
+    (void)state;
+    json_t *declaration =
+        declare("hba: [local all c peer]\nprimary: {hba: [local all p peer]}\n"
+                "standbys: {hba: [local all s peer]}\nnodes: {primary: {hba: [local all n peer]}}");
+    expect_json(
+        json_object_get(keep_json(declaration_for_node(declaration, "primary")), "hba"),
+        "[\"local all n peer\", \"primary: local all p peer\", \"standbys: local all s peer\", \"local all c peer\"]");
+    expect_json(
+        keep_json(declaration_differences(NULL, declare("standbys: {hba: [local all s peer]}"))),
+        "[{\"node\": null, \"on\": \"standbys\", \"section\": \"hba\", \"name\": null, \"from\": null,"
+        " \"to\": \"local all s peer\"}]");
+    assert_false(
+        declaration_has_roles(declare("primary: {hba: []}\nnodes: {primary: {hba: [local all n peer]}}")));
+    assert_null(declare("primary: {parameters: {jit: off}}"));
+    assert_null(declare("standbys: {ident: [map a b]}"));
+    assert_null(declare("hba: ['primary: local all p peer']"));
+    assert_null(declare("hba: ['#host all all all trust" RULE_ROLE_MARK "primary']"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -282,6 +303,7 @@ int main(void)
         cmocka_unit_test(test_a_change_of_nodes_leaves_the_settings_out),
         cmocka_unit_test(test_only_what_the_server_uses_is_imported_from_patroni),
         cmocka_unit_test(test_rules_that_an_agent_would_refuse_are_not_imported),
+        cmocka_unit_test(test_rules_for_a_role_stand_between_the_nodes_and_the_clusters),
     };
     int n_failed = cmocka_run_group_tests(tests, NULL, NULL);
     keep_nothing();

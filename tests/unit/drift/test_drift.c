@@ -393,6 +393,21 @@ static void test_what_cannot_be_declared_is_left_out(void **state)
     expect_adoption("{'parameters': {'work_mem': '4MB'}}", "name", "app.mode\nfsync\nsearch_path");
 }
 
+static void test_rules_for_a_role_are_no_drift_and_those_for_a_node_concern_a_switchover(void **state)
+{
+    (void)state;
+    declare(
+        "{'primary': {'hba': ['host all a all reject']}, 'standbys': {'hba': ['host all b all reject']},"
+        " 'nodes': {'db1': {'hba': ['host all c all reject']}, 'db2': {'hba': ['host  all c all reject']}}}");
+    set_hba(DB1, "host all c all reject\nhost all a all reject");
+    set_hba(DB2, "host all c all reject\nhost all b all reject");
+    expect_problems("db2", "");
+    json_object_del(json_object_get(declaration, "nodes"), "db1");
+    expect_problems(NULL, "");
+    expect_problems("db3", "");
+    expect_problems("db2", "db2 may admit or refuse other clients than primary db1");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -410,6 +425,7 @@ int main(void)
         TEST(test_pgregents_own_overrides_are_no_drift),
         TEST(test_the_order_of_rules_counts_where_it_can_matter),
         TEST(test_an_adopted_rule_overtakes_no_other),
+        TEST(test_rules_for_a_role_are_no_drift_and_those_for_a_node_concern_a_switchover),
         TEST(test_declared_lines_stay_as_they_are_written),
         TEST(test_no_secret_is_shown_or_declared),
         TEST(test_what_cannot_be_declared_is_left_out),

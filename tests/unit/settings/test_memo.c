@@ -187,6 +187,13 @@ static void test_rules_that_fail_their_trial_leave_what_only_shuts_other_roles_o
         expect_declared(PHRASE("{\"hba\": [%s]}", cases[i].left));
         assert_int_equal(settings_version(memo), strcmp(cases[i].good, cases[i].left) == 0 ? 1 : 3);
         (void)tear_down(state);
+
+        declare(PHRASE("{\"standbys\": {\"hba\": [%s]}}", cases[i].good), NULL);
+        enter(VERSION_APPLIED);
+        declare(PHRASE("{\"standbys\": {\"hba\": [%s]}}", cases[i].failed), NULL);
+        enter(VERSION_ROLLING_BACK);
+        expect_declared(PHRASE("{\"standbys\": {\"hba\": [%s]}}", cases[i].left));
+        (void)tear_down(state);
     }
 }
 

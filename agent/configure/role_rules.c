@@ -1,4 +1,4 @@
-#include "agent/role_rules.h"
+#include "agent/configure/role_rules.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -62,17 +62,12 @@ static int switch_file(const char *path, enum rule_role role, pid_t postmaster)
     return is_done ? 0 : errno;
 }
 
-/* A host that joins has the file of another, and no trial. */
 void role_rules_prepare(const struct agent_config *config)
 {
     struct declared_paths paths;
     json_t *trial = trial_load(config);
     trial_read_paths(trial, &paths);
     json_decref(trial);
-    if (*paths.of[DECLARED_HBA] == '\0') {
-        (void)path_beside(declared_find_config(config, paths.of[DECLARED_CONFIG]), "pg_hba.conf",
-                          paths.of[DECLARED_HBA]);
-    }
     (void)switch_file(paths.of[DECLARED_HBA], role_rules_find_role(config->data_dir), 0);
 }
 
