@@ -223,6 +223,33 @@ static void compare_rules(const struct cluster_snapshot *cluster, uint32_t node,
     free(own.list);
 }
 
+/* Its agent has not switched the rules, as when that was down during a promotion. */
+static void find_wrong_role(const struct cluster_snapshot *cluster, uint32_t node, json_t *list)
+{
+    const enum rule_role role = node == cluster->record->primary ? ON_PRIMARY : ON_STANDBYS;
+    const struct access_rules *present = &cluster->nodes[node].rules[FILE_HBA];
+    struct access_rules wanted = {0}, unwanted = {0};
+    rules_read_declared(&wanted, FILE_HBA, json_object_get(cluster->declaration, rule_role_names[role]));
+    const size_t n_for_role = wanted.n;
+    rules_read_declared(&wanted, FILE_HBA, cluster->declaration);
+    rules_read_declared(&wanted, FILE_HBA, declared_for_node(cluster, node));
+    rules_read_declared(&unwanted, FILE_HBA,
+                        json_object_get(cluster->declaration,
+                                        rule_role_names[role == ON_PRIMARY ? ON_STANDBYS : ON_PRIMARY]));
+    for (size_t i = 0; i < n_for_role + unwanted.n; i++) {
+        const struct access_rule *rule = i < n_for_role ? &wanted.list[i] : &unwanted.list[i - n_for_role];
+        if (rules_have_text(present, rule->text) != rules_have_text(&wanted, rule->text)) {
+            add_rule(
+                list, name_of(cluster, node), FILE_HBA, rule, "rule_of_role",
+                PHRASE("on %s %s this rule for the %s", name_of(cluster, node),
+                       i < n_for_role ? "lacks" : "still has",
+                       rule_role_names[(i < n_for_role) == (role == ON_PRIMARY) ? ON_PRIMARY : ON_STANDBYS]));
+        }
+    }
+    rules_release(&wanted);
+    rules_release(&unwanted);
+}
+
 /* Adds the rules that are declared for @owner and not for @other. One of them is @candidate, and one the primary. */
 static void list_node_rules(const struct cluster_snapshot *cluster, uint32_t candidate, uint32_t owner,
                             uint32_t other, json_t *list)
@@ -278,6 +305,9 @@ json_t *drift_compare(const struct cluster_snapshot *cluster)
         add_gap(gaps, name_of(cluster, node), NULL, cluster->failures[node]);
         if (cluster->is_read[node]) {
             find_overridden(cluster, node, overridden, list);
+        }
+        if (cluster->is_read[node] && *snapshot->unread[FILE_HBA] == '\0') {
+            find_wrong_role(cluster, node, list);
         }
         if (drift_is_compared(cluster, node)) {
             (void)json_array_append_new(compared, json_string(name_of(cluster, node)));

@@ -34,7 +34,9 @@ static struct summary summarize(const json_t *drift, const char *candidate, bool
     struct summary summary = {0};
     for (size_t i = 0; i < json_array_size(differences); i++) {
         const json_t *it = json_array_get(differences, i);
-        if (is_reported(it) && (strcmp(json_text_at(it, "kind"), "overridden") == 0) == wants_overridden &&
+        const bool is_overridden =
+            json_text_is(it, "kind", "overridden") || json_text_is(it, "kind", "rule_of_role");
+        if (is_reported(it) && is_overridden == wants_overridden &&
             (candidate == NULL || strcmp(json_text_at(it, "node"), candidate) == 0)) {
             add_once(&summary.nodes, json_text_at(it, "node"));
             add_once(&summary.names, json_text_at(it, "name"));
@@ -93,7 +95,9 @@ static void add_overridden(const struct summary *it, const char *cluster, json_t
                 .message = TEXT("%s %s not have the declared %s", JOIN(&it->nodes, NAMES_SHOWN, ""),
                                 node != NULL ? "does" : "do", JOIN(&it->names, NAMES_SHOWN, "")),
                 .detail =
-                    "ALTER SYSTEM, the command line and later lines of postgresql.conf override a declared value.",
+                    it->rules.n > 0
+                        ? "The rules for the primary or the standbys are not in force there. A node's agent switches them, if it runs and can write the file."
+                        : "ALTER SYSTEM, the command line and later lines of postgresql.conf override a declared value.",
                 .hint = PHRASE(
                     "Run \"pgregent config diff %s\" to see where the other value is set, and remove it.",
                     cluster)));

@@ -1861,7 +1861,7 @@ components:
             required: [node, kind, name, rule, value, expected, checked, text]
             properties:
               node: {type: string}
-              kind: {type: string, enum: [parameter, overridden, rule_missing, rule_extra, rule_moved]}
+              kind: {type: string, enum: [parameter, overridden, rule_missing, rule_extra, rule_moved, rule_of_role]}
               name: {type: string, description: "A parameter, pg_hba.conf or pg_ident.conf."}
               rule: {type: string, nullable: true, description: Without its options.}
               value: {type: string, nullable: true, description: "In the node's files. Null if it may be a secret."}

@@ -400,6 +400,9 @@ static void test_rules_for_a_role_are_no_drift_and_those_for_a_node_concern_a_sw
         "{'primary': {'hba': ['host all a all reject']}, 'standbys': {'hba': ['host all b all reject']},"
         " 'nodes': {'db1': {'hba': ['host all c all reject']}, 'db2': {'hba': ['host  all c all reject']}}}");
     set_hba(DB1, "host all c all reject\nhost all a all reject");
+    set_hba(DB2, "host all c all reject\nhost all a all reject");
+    set_hba(DB3, "host all b all reject");
+    expect_problems(NULL, "db2 does not have the declared pg_hba.conf");
     set_hba(DB2, "host all c all reject\nhost all b all reject");
     expect_problems("db2", "");
     json_object_del(json_object_get(declaration, "nodes"), "db1");
