@@ -1,6 +1,8 @@
 /* Can a new session log in and commit (R12)? The controllers report what keeps a session from each node
  * (health/detector.h). This file adds whether standbys acknowledge, and says where the cause lies. The rows that act on
  * it are in suspicion.c and synchronous.c. No proof rests on any of it. */
+#include <string.h>
+
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
 
@@ -124,12 +126,19 @@ static void pass_time(struct downtime *outage, bool has_failed, const struct cor
     }
 }
 
+/* An older rule stays in force until the next is proven, but commits wait by the one that the primary shows. */
 static bool has_standbys(const struct core *core)
 {
     const struct record *record = &core->record;
+    const char *shown = core->seen[record->primary].observation.sync_names;
+    char list[LIST_SIZE];
     bool has = false;
     for (const struct rule *rule = record->rules; rule < record->rules + record->n_rules; rule++) {
-        has |= nodeset_count(rule_members(rule) & view_acknowledging(core)) >= rule->acks;
+        const bool is_met = nodeset_count(rule_members(rule) & view_acknowledging(core)) >= rule->acks;
+        if (record->n_rules > 1 && strcmp(shown, rule_format(record, rule, list, sizeof list)) == 0) {
+            return is_met;
+        }
+        has |= is_met;
     }
     return has;
 }

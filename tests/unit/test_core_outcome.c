@@ -58,6 +58,27 @@ static void test_standbys_that_can_follow_no_primary_cost_only_degrade_after(voi
     }
 }
 
+static void test_a_standby_that_vanishes_before_its_rule_is_proven_costs_only_degrade_after(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->core.record.settings.degrade_after_ms = 10000;
+    w->servers[PG2].alive = w->servers[PG3].alive = false;
+    pass(w, 60000);
+    assert_string_equal(w->servers[PG1].list, "");
+    w->counts_holders = true;
+    w->failing = COMMAND_PROVE;
+    w->servers[PG2].alive = true;
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    assert_int_equal(w->core.record.n_rules, 2);
+    w->servers[PG2].alive = false;
+    pass(w, 9000);
+    assert_string_equal(w->servers[PG1].list, "ANY 1 (\"pg2_e1\")");
+    pass(w, 2000);
+    assert_string_equal(w->servers[PG1].list, "");
+}
+
 static void test_a_stalled_disk_causes_neither_an_early_failover_nor_asynchronous_commits(void **state)
 {
     (void)state;
@@ -138,6 +159,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_primary_without_standbys_is_replaced_although_they_return_for_moments),
         cmocka_unit_test(test_standbys_that_can_follow_no_primary_cost_only_degrade_after),
+        cmocka_unit_test(test_a_standby_that_vanishes_before_its_rule_is_proven_costs_only_degrade_after),
         cmocka_unit_test(test_a_stalled_disk_causes_neither_an_early_failover_nor_asynchronous_commits),
         cmocka_unit_test(test_a_leader_behind_the_fault_hands_on),
         cmocka_unit_test(test_a_failover_returns_late_to_a_primary_whose_fault_persists),
