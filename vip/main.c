@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/watchdog.h"
 #include "vip/connections.h"
 #include "vip/filter.h"
 #include "vip/neighbors.h"
@@ -214,6 +215,7 @@ static void serve(int fd)
     enum ownership_state state = holder.ownership.state;
     (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1,
                state == OWNERSHIP_PROBING || state == OWNERSHIP_LEAVING ? BUSY_TICK_MS : TICK_MS);
+    watchdog_feed();
     ssize_t length = recvfrom(fd, bytes, sizeof bytes, 0, (struct sockaddr *)&sender, &size);
     bool is_asked = length > 0 && vip_request_decode(bytes, (size_t)length, &request);
     if (is_asked) {
@@ -237,6 +239,7 @@ static int run(void)
     (void)signal(SIGTERM, on_stop);
     (void)signal(SIGINT, on_stop);
     (void)umask(S_IRWXG | S_IRWXO);
+    watchdog_start();
     int fd = vip_listen(&config);
     if (fd < 0) {
         (void)fprintf(stderr, "pgregent-vip: could not listen at %s: %s\n", config.socket, strerror(errno));

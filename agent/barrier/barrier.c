@@ -15,6 +15,7 @@
 #include "agent/postmaster.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/watchdog.h"
 
 #define REFUSE "refuse connections, which takes CAP_NET_ADMIN and Linux 5.13 with nf_tables"
 
@@ -197,7 +198,7 @@ int barrier_main(void)
         posts[i].fd = -1;
     }
     rehearse();
-    for (;;) {
+    for (watchdog_start();; watchdog_feed()) {
         serve(listener, posts);
     }
 }

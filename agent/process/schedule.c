@@ -7,6 +7,7 @@
 #include "agent/process/direct.h"
 #include "agent/process/parts.h"
 #include "agent/process/passwords.h"
+#include "base/watchdog.h"
 
 static void on_peer(const char *name, const struct peer_report *report)
 {
@@ -20,6 +21,7 @@ static void on_peer(const char *name, const struct peer_report *report)
 static void on_tick(uv_timer_t *timer)
 {
     struct agent *agent = timer->data;
+    watchdog_feed();
     health_tick(direct_is_guarded());
     if (health_is_watching()) {
         peers_maintain(agent, health_routing(), on_peer);
@@ -41,5 +43,6 @@ void schedule_start(struct agent *agent)
     (void)uv_timer_init(agent->loop, &timer);
     timer.data = agent;
     (void)uv_timer_start(&timer, on_tick, AGENT_TICK_MS, AGENT_TICK_MS);
+    watchdog_start();
     on_tick(&timer);
 }

@@ -6,6 +6,7 @@
 
 #include "base/certificate_check.h"
 #include "base/clock.h"
+#include "base/watchdog.h"
 #include "controller/act/steps/preparation.h"
 #include "controller/service/daemon/everywhere.h"
 #include "controller/service/daemon/formats.h"
@@ -454,6 +455,7 @@ static void watch_quorum(struct daemon *daemon)
 static void on_tick(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
+    watchdog_feed();
     if (descriptors_are_exhausted(clock_now_ms())) {
         log_error(
             "descriptors.exhausted",

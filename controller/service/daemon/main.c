@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/resolve.h"
+#include "base/watchdog.h"
 #include "controller/service/daemon/daemon.h"
 #include "controller/service/daemon/descriptors.h"
 #include "controller/service/daemon/heap.h"
@@ -153,6 +154,7 @@ int main(int argc, char **argv)
     if (options.bootstrap != 0 || options.recover != 0) {
         daemon_stop(&daemon, 0);
     }
+    watchdog_start();
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     if (resolve_is_busy()) {
         _exit(daemon.exit_code); /* exit() would wait for the name server, perhaps for half a minute. */
