@@ -196,8 +196,10 @@ static void note_astray(struct contact *contact, const struct core *core, uint32
     const struct opinion *complaint = node_complaint(core, node);
     const bool is_refused = status.verdict == VERDICT_DOWN && complaint != NULL &&
                             strcmp(complaint->reason_code, REASON_CONNECTION_REFUSED) == 0;
+    /* A server whose files were deleted has lost its postmaster.pid too, and has not moved. */
+    const bool has_data = status.latest != NULL && *status.latest->observation.missing_data == '\0';
     const bool is_astray =
-        contact->has_answered && (*contact->status.vacant != '\0' ? status.verdict == VERDICT_UP
+        contact->has_answered && (*contact->status.vacant != '\0' ? status.verdict == VERDICT_UP && has_data
                                                                   : contact->status.port != 0 && is_refused);
     contact->since.astray_ms = !is_astray                      ? 0
                                : contact->since.astray_ms != 0 ? contact->since.astray_ms
