@@ -35,6 +35,7 @@ int ask_to_continue(void)
                ? EXIT_DONE
                : complain_of(EXIT_REFUSED,
                              PROBLEM(.code = "not_confirmed", .message = "not confirmed; nothing was changed",
+                                     .detail = feof(stdin) ? "Standard input ended before an answer." : NULL,
                                      .hint = "Pass --yes to skip the question."));
 }
 

@@ -186,10 +186,13 @@ int run_node_remove(struct cli *cli)
                                    .hint = PHRASE("Run \"pgregent switchover %s\" first.", change.cluster)));
     }
     if (!has_node && !change.is_trial && !is_interactive(cli) && cli->options[OPTION_YES] == NULL) {
-        return complain_of(EXIT_REFUSED, PROBLEM(.code = "not_confirmed",
-                                                 .message = PHRASE("%s is a controller, but no node of %s",
-                                                                   change.node, change.cluster),
-                                                 .hint = "Pass --yes to remove it."));
+        return complain_of(
+            EXIT_REFUSED,
+            PROBLEM(.code = "not_confirmed",
+                    .message =
+                        PHRASE("removing the %s %s needs a confirmation, and there is no terminal to ask on",
+                               is_witness ? "witness" : "controller", change.node),
+                    .hint = "Pass --yes to remove it."));
     }
     const char *what = text_printf("%s %s",
                                    !has_controller ? "node"
