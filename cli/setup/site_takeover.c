@@ -397,7 +397,8 @@ static void show_forecast(const struct setup *setup)
     }
     if (has_doubts(setup)) {
         say_in(stdout, COLOR_RED, "\nAcknowledged commits may be lost:");
-        say(" all that the servers above lack, now or later.\n");
+        say(" those that none of the servers above has received.\n"
+            "If the other site still runs, whatever it commits from now on is lost too.\n");
         json_array_foreach(json_object_get(decisions(setup), "doubts"), i, item)
         {
             say("  %s\n", json_string_value(item));

@@ -465,11 +465,12 @@ static bool prove_rule(struct core *core, struct commands *out)
         command->rule = *rule;
     }
     if (prove->state != TASK_DONE && !MUTANT("r7-no-marker")) {
-        return reason_wait_for(core, prove,
-                               PROBLEM(.code = "synchronous_set_changing",
-                                       .subject = view_name(core, primary),
-                                       .message = PHRASE("waiting for %u standby(s) of %s to confirm its WAL",
-                                                         rule->acks, view_name(core, primary))));
+        const char *name = view_name(core, primary);
+        const char *message = rule->acks == 0 ? PHRASE("waiting for %s to flush its WAL", name)
+                                              : PHRASE("waiting for %u standby%s to confirm the WAL of %s",
+                                                       rule->acks, rule->acks == 1 ? "" : "s", name);
+        return reason_wait_for(
+            core, prove, PROBLEM(.code = "synchronous_set_changing", .subject = name, .message = message));
     }
     struct entry *entry;
     (void)task_propose(core, out, ENTRY_PROVEN, &entry);

@@ -222,7 +222,7 @@ static bool plan_restart(struct setup *setup)
     } else if (*host->restart == '\0') {
         plan_add(setup, "Reload PostgreSQL. It needs no restart.");
     } else {
-        plan_add(setup, "RESTART the %s, which disconnects its clients. That is needed for: %s.",
+        plan_add(setup, "RESTART the %s, which disconnects its clients, to %s.",
                  host->is_founder ? "primary" : "standby", host->restart);
     }
     return true;

@@ -83,13 +83,13 @@ static void set(struct setup *setup, const char *name, const char *value)
 static void add_restart_reason(struct setup *setup, const char *reason)
 {
     const char *others = setup->host.restart;
-    setup->host.restart = text_printf("%s%s%s", others, *others == '\0' ? "" : ", ", reason);
+    setup->host.restart = text_printf("%s%s%s", others, *others == '\0' ? "" : " and ", reason);
 }
 
 static void set_with_restart(struct setup *setup, const char *name, const char *value)
 {
     set(setup, name, value);
-    add_restart_reason(setup, name);
+    add_restart_reason(setup, text_printf("change %s", name));
 }
 
 static bool is(struct session *session, const char *name, const char *value)
@@ -144,7 +144,7 @@ static void tune_for_restart(struct setup *setup, struct session *session)
         set_with_restart(setup, "wal_log_hints", "on");
     }
     if (is_outside) {
-        add_restart_reason(setup, text_printf("a start by %s", setup->host.service));
+        add_restart_reason(setup, text_printf("run it under the systemd unit %s", setup->host.service));
     }
     tune_wal_senders(setup, session);
     if (!is(session, "cluster_name", setup->bundle.name) && *setup->host.restart != '\0') {

@@ -74,7 +74,7 @@ def test_without_the_library_check_and_history_tell_the_risk_and_one_command_end
         older = psycopg2.connect(site.dsn)
     db1.run("pgregent config set pgregent_nocancel.enabled=on")
     wait_libraries(site.machines, "pgregent_nocancel", "auto_explain")
-    wait_for(lambda: " 1 session(s) began before" in db1.run("pgregent check", expect=None),
+    wait_for(lambda: " 1 session began before" in db1.run("pgregent check", expect=None),
              "PgBouncer has renewed its connections", every=0.5)
     older.close()
     shown = db1.run("pgregent check; pgregent status; pgregent config diff", expect=None)

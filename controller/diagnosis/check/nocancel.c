@@ -37,10 +37,11 @@ static void judge_sessions(struct action *action)
                                     action_text(action, 0, OVERRIDES))),
                         "Reset it there, or add the library as SHOW session_preload_libraries has it.");
     }
-    if (*action_text(action, 0, N_OLDER) != '0') {
+    const char *n_older = action_text(action, 0, N_OLDER);
+    if (*n_older != '0') {
         finding_set_fix(warn(action, 0,
-                             PHRASE("%s session(s) began before " NOCANCEL_NAME " was loaded",
-                                    action_text(action, 0, N_OLDER))),
+                             PHRASE("%s session%s began before " NOCANCEL_NAME " was loaded", n_older,
+                                    strcmp(n_older, "1") == 0 ? "" : "s")),
                         "Let them reconnect. In pg_stat_activity their backend_start is before %s.",
                         action_text(action, 0, SINCE));
     }
