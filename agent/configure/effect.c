@@ -113,9 +113,9 @@ json_t *effect_list_changes(struct job *job, json_t *names, const char *const *o
         struct program old, new;
         const char *name = json_object_iter_key(at), *unit = look_up(settings, name, UNIT);
         bool needs_restart = strcmp(look_up(settings, name, NEEDS_RESTART), "t") == 0;
-        const char *to = server_show_with(job, name, options, &new);
+        const char *to = skip_own_library(server_show_with(job, name, options, &new));
         const char *from = needs_restart     ? look_up(settings, name, SETTING)
-                           : options != NULL ? server_show(job, name, &old)
+                           : options != NULL ? skip_own_library(server_show(job, name, &old))
                                              : to;
         bool is_same = from == NULL || to == NULL
                            ? from == to
@@ -123,8 +123,7 @@ json_t *effect_list_changes(struct job *job, json_t *names, const char *const *o
                                                        strcmp(look_up(settings, name, AUTOMATIC), to) == 0);
         if (!is_same) {
             (void)json_array_append_new(changes, json_pack("{s:s, s:o, s:o, s:b}", "name", name, "from",
-                                                           show(skip_own_library(from), unit), "to",
-                                                           show(skip_own_library(to), unit), "restart",
+                                                           show(from, unit), "to", show(to, unit), "restart",
                                                            needs_restart));
         }
     }

@@ -11,8 +11,10 @@
 #include "agent/configure/check.h"
 #include "agent/server/server.h"
 #include "agent/settings.h"
+#include "base/block.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
+#include "cluster/nocancel.h"
 
 enum { CONTROL_FILE_SIZE = 8192, LOOK_EVERY_MS = 20 };
 
@@ -28,6 +30,11 @@ static void copy_file(struct job *job, struct staging *staging, const json_t *se
     const char *path = staging->paths->of[file];
     char *old = file_load(path), *content = declared_format(settings, file, ON_ANY);
     job_require(job, old != NULL || (errno == ENOENT && file == DECLARED_IDENT), "read", path);
+    /* That block would hide the new session_preload_libraries. The agent brings it up to date after the reload. */
+    const struct block own = block_find(old != NULL ? old : "", NOCANCEL_BLOCK);
+    if (old != NULL && own.end != NULL) {
+        (void)memmove(old + (own.begin - old), own.after, strlen(own.after) + 1);
+    }
     char *text = declared_block_put(old != NULL ? old : "", content, file == DECLARED_CONFIG);
     put(job,
         path_beside(path, TEXT(DECLARED_TEMPORARY "%s", declared_sections[file]), staging->copies.of[file]),
