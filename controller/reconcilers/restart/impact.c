@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/full_disk.h"
 #include "cluster/reasons.h"
 #include "controller/diagnosis/problem_list.h"
 
@@ -223,6 +224,23 @@ void impact_of_impairment(json_t *problems, const char *node, const char *obstac
             "when it has replayed its WAL and its settings can be changed.",
             "For a shorter switchover, remove the cause first.", false, .code = REASON_STANDBY_IMPAIRED},
         "standby %s is impaired: %s", node, obstacle);
+}
+
+void impact_of_capacity(json_t *problems, const char *node, const struct agent_status *status)
+{
+    if (status->disk.total_bytes != 0 && status->disk.free_bytes < FULL_DISK_BYTES) {
+        add(problems,
+            (struct impact){"capacity", node,
+                            "The promotion may fail, and so would statements that need space.",
+                            "Free some space there, or choose another standby.", .code = REASON_DISK_FULL},
+            "the disk of %s is full", node);
+    }
+    if (status->is_full) {
+        add(problems,
+            (struct impact){"capacity", node, "New clients could not connect to the new primary.",
+                            "End some sessions there, or choose another standby.", .code = "standby_full"},
+            "%s has no free connections", node);
+    }
 }
 
 void impact_unknown(json_t *problems, const char *node, const char *what, const char *why)

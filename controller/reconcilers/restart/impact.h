@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "cluster/agent_messages.h"
 #include "controller/act/steps/slot_view.h"
 #include "controller/diagnosis/check/check.h"
 #include "controller/reconcilers/restart/facts.h"
@@ -36,6 +37,9 @@ void impact_of_findings(json_t *problems, const char *cluster, const char *node,
 
 /* @obstacle: what would hold up the freeze of the standby @node. */
 void impact_of_impairment(json_t *problems, const char *node, const char *obstacle);
+
+/* Of the new primary, by its agent's @status. */
+void impact_of_capacity(json_t *problems, const char *node, const struct agent_status *status);
 
 /* @what could not be looked for. @node may be NULL. */
 void impact_unknown(json_t *problems, const char *node, const char *what, const char *why);

@@ -1034,7 +1034,7 @@ components:
         kind:
           type: string
           enum: [start, hook, check, pending_restart, backup, dump, transaction, prepared_transaction, slot,
-                 unlogged_table, impaired, drift, unknown]
+                 unlogged_table, capacity, impaired, drift, unknown]
         level: {type: string, enum: [warning, notice]}
         reason_code: {$ref: "#/components/schemas/Text"}
         subject: {$ref: "#/components/schemas/Text"}

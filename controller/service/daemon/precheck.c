@@ -223,6 +223,10 @@ static void note_findings(struct precheck *precheck, const struct core *core, co
             impact_of_findings(json_object_get(precheck->answer, "problems"), core->cluster,
                                core->record.nodes[i].spec.name, findings, n);
         }
+        if (i == target) {
+            impact_of_capacity(json_object_get(precheck->answer, "problems"), core->record.nodes[i].spec.name,
+                               reconcilers_agent_status(precheck->options.reconcilers, core, i));
+        }
         if (core->fitness[i].is_impaired && core->fitness[i].obstacle[0] != '\0') {
             impact_of_impairment(json_object_get(precheck->answer, "problems"),
                                  core->record.nodes[i].spec.name, core->fitness[i].obstacle);
