@@ -10,8 +10,9 @@
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
-    UNIT_RESTART_MS = 3000, /* systemd starts a program that has crashed sooner than this. */
-    ASTRAY_AFTER_MS = 5000, /* The probes have noticed the end of a server by then. */
+    UNIT_RESTART_MS = 3000,            /* systemd starts a program that has crashed sooner than this. */
+    ASTRAY_AFTER_MS = 5000,            /* The probes have noticed the end of a server by then. */
+    PROGRESS_MS = 3 * STATUS_EVERY_MS, /* An older report does not show that a repair goes on. */
 };
 
 static void report_progress(const struct contact *contact, struct reconciler_report *report)
@@ -301,7 +302,7 @@ void watch_report(struct watch *watch, const struct core *core, struct reconcile
         report_node_member(report, contact->name, "agent", show_agent(contact));
         report_gauge(report, "pgregent_agent_up", "1 if the leader reaches the node's agent.",
                      json_pack("{s:s}", "node", contact->name), contact->has_answered);
-        if (contact->status.progress != NULL) {
+        if (contact->status.progress != NULL && uv_now(watch->host->loop) - contact->heard_ms < PROGRESS_MS) {
             report_progress(contact, report);
         }
         if (contact->has_answered) {
