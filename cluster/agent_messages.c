@@ -69,6 +69,7 @@ static const struct schema startup_schema = SCHEMA("startup", struct startup_sta
 
 static const struct field pooler_fields[] = {FIELD_ENUM(struct pooler_status, state, pooler_state_names),
                                              FIELD_TEXT(struct pooler_status, reason, .is_prose = true),
+                                             FIELD_TEXT(struct pooler_status, vacant, .is_prose = true),
                                              FIELD_JSON(struct pooler_status, findings), FIELD_END};
 static const struct schema pooler_schema = SCHEMA("pooler", struct pooler_status, pooler_fields);
 

@@ -99,7 +99,8 @@ struct startup_status {
 struct pooler_status {
     enum pooler_state state;
     char reason[AGENT_REASON_SIZE];
-    json_t *findings; /* Problems (base/problem_json.h). */
+    char vacant[AGENT_REASON_SIZE / 2]; /* Its socket, if a PgBouncer runs but does not listen there. */
+    json_t *findings;                   /* Problems (base/problem_json.h). */
 };
 
 struct barrier_status {

@@ -25,6 +25,7 @@
 #include "agent/pooler/reach.h"
 #include "agent/pooler/routes.h"
 #include "agent/pooler/steering.h"
+#include "agent/postmaster.h"
 #include "base/clock.h"
 #include "cluster/reasons.h"
 
@@ -62,6 +63,13 @@ static pid_t find_process(void)
     return pooler_find_process(&pooler.agent->config);
 }
 
+static bool is_pooler(pid_t pid, const void *data)
+{
+    char name[32];
+    (void)data;
+    return strcmp(file_head(TEXT("/proc/%d/comm", pid), name, sizeof name), "pgbouncer\n") == 0;
+}
+
 static void complain(const char *what, const char *why)
 {
     if (!pooler.has_complained) {
@@ -86,11 +94,10 @@ static bool is_tcp_connection(int fd, const void *data)
  * half a minute, and would satisfy the client's keepalives meanwhile. */
 static void end_process(pid_t pid)
 {
-    char name[32];
     if (pid <= 0) {
         return;
     }
-    if (strcmp(file_head(TEXT("/proc/%d/comm", pid), name, sizeof name), "pgbouncer\n") != 0) {
+    if (!is_pooler(pid, NULL)) {
         complain("close it", "another program listens at pooler.socket");
         return;
     }
@@ -306,5 +313,10 @@ void pooler_describe(struct pooler_status *ret_status)
         ret_status->state = POOLER_DOWN;
         (void)pooler_log_find_error(file_tail(pooler.agent->config.pooler_log, log, sizeof log),
                                     ret_status->reason, sizeof ret_status->reason);
+        if (*ret_status->reason == '\0' && find_process() == 0 &&
+            processes_find(is_pooler, NULL, &(struct processes){0}) > 0) {
+            (void)text_format(ret_status->vacant, sizeof ret_status->vacant, "%s",
+                              pooler.agent->config.pooler_socket);
+        }
     }
 }

@@ -136,6 +136,15 @@ static void report_pooler(const struct contact *contact, struct reconciler_repor
                     .hint =
                         "It opens by itself when its route is right. Check that pgregentd runs on its host, can "
                         "write to its disk, and reaches the other hosts."));
+    } else if (status->pooler.state == POOLER_DOWN && *status->pooler.vacant != '\0') {
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = REASON_POOLER_DOWN, .subject = name,
+                    .message = PHRASE("PgBouncer on %s is running, but does not listen at %s", name,
+                                      status->pooler.vacant),
+                    .detail = "pgregent cannot lead its clients to a new primary.",
+                    .hint =
+                        "If listen_port or unix_socket_dir was changed in pgbouncer.ini, change it back. Then restart PgBouncer."));
     } else if (status->pooler.state == POOLER_DOWN) {
         problem_list_add(
             report->problems, REPORT_WARNING, name,
