@@ -166,6 +166,8 @@ json_t *survey_summarize(struct job *job)
         "{s:o, s:I, s:I, s:o*, s:I, s:I, s:o}", "backups", backups, "from_ms", (json_int_t)from_ms,
         "until_ms", (json_int_t)(until_ms > newest_ms ? until_ms : newest_ms), "gap", json_printable(gap),
         "newest_timeline", (json_int_t)newest, "end_lsn", (json_int_t)end, "damaged", list_damage(&survey));
+    (void)json_object_set_new(summary, "confirmed_ms",
+                              json_integer(survey_find_time(job, &survey, catalog->known_end)));
     catalog_release(&survey.catalog);
     return summary;
 }

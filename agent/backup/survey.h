@@ -48,7 +48,8 @@ void survey_verify(struct job *job, struct survey *survey, uint64_t from);
 const char *survey_find_flaw(const struct survey *survey, const struct backup *backup);
 
 /* For the leader: {"backups": […], "from_ms": …, "until_ms": …, "gap": "FILE", "newest_timeline": …, "end_lsn": …,
- * "damaged": …}. Reads the repository anew. */
+ * "damaged": …, "confirmed_ms": …}. The last is until_ms for only the WAL that the primary has reported as archived.
+ * Reads the repository anew. */
 json_t *survey_summarize(struct job *job);
 
 /* --- timelines.c */

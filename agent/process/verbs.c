@@ -80,6 +80,9 @@ static void verb_archive(struct job *job)
     if (job->result == NULL) {
         (err.code == ERR_INVALID ? job_refuse : job_try_later)(job, error_problem(&err));
     }
+    if (pusher_has_conflict(job->config, json_text_at(job->arguments, "withdraw"))) {
+        (void)json_object_set_new(job->result, "conflict", json_true());
+    }
     if (json_is_true(json_object_get(job->result, "changed"))) {
         archiver_wake(job->data);
     }

@@ -80,3 +80,18 @@ void pusher_forget_done(const struct agent_config *config, const char *data)
     }
     globfree(&found);
 }
+
+bool pusher_has_conflict(const struct agent_config *config, const char *file)
+{
+    char path[PATH_MAX], text[8];
+    glob_t found = {0};
+    bool has = false;
+    (void)glob(TEXT("%s/*/archive/*/out/%s.error", pusher_locate(config, path), file), GLOB_NOSORT, NULL,
+               &found);
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        has |=
+            starts_with(file_head(found.gl_pathv[i], text, sizeof text), "45\n"); /* ArchiveDuplicateError */
+    }
+    globfree(&found);
+    return has;
+}

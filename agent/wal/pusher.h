@@ -23,4 +23,7 @@ void pusher_end(const struct agent_config *config);
 /* Before files are marked .ready: removes the .ok of each file in @data that is not .ready now. */
 void pusher_forget_done(const struct agent_config *config, const char *data);
 
+/* Has it failed on @file because the repository has other contents under that name? */
+bool pusher_has_conflict(const struct agent_config *config, const char *file);
+
 #endif

@@ -15,6 +15,7 @@ enum {
     /* A clean shutdown archives one more segment. The old primary can confirm that once it runs again, which avoids
      * archiving it twice. */
     CONFIRMATION_WAIT_MS = 15000,
+    EXAMINE_EVERY_MS = 10000, /* During each attempt, pgBackRest's spool lacks the last error. */
 };
 
 /* A segment gets its status file before the flush position passes its end, so that position is read first. */
@@ -88,6 +89,8 @@ static bool read_archiver(const struct action *action, struct archiver *ret_arch
     }
     archiver.archived_ms = (int64_t)read_number(action, ARCHIVED);
     archiver.archived_ms = archiver.archived_ms != 0 ? archiver.archived_ms : ret_archiver->archived_ms;
+    archiver.has_conflict = ret_archiver->has_conflict && archiver.is_failing &&
+                            strcmp(archiver.failed, ret_archiver->failed) == 0;
     *ret_archiver = archiver;
     return true;
 }
@@ -99,7 +102,9 @@ static void on_queued(struct agent_call *call)
     if (call->error == ERR_OK && call->code == AGENT_DONE) {
         watch->trouble[0] = '\0';
         progress_note_agent(&watch->progress, &action->record, call->result, clock_wall_ms());
+        watch->archiver.has_conflict |= json_is_true(json_object_get(call->result, "conflict"));
         if (watch->archiver.is_failing && watch->progress.suspect[0] == '\0') {
+            watch->examined_ms = uv_now(watch->host->loop);
             (void)memcpy(watch->examined, watch->archiver.failed, sizeof watch->examined);
         }
     } else {
@@ -161,7 +166,9 @@ static bool has_question(const struct watch *watch)
     const struct archiver *archiver = &watch->archiver;
     return watch->progress.suspect[0] != '\0' ||
            (archiver->mode == ARCHIVE_ON && watch->has_agent && archiver->is_failing &&
-            strcmp(archiver->failed, watch->examined) != 0);
+            (strcmp(archiver->failed, watch->examined) != 0 ||
+             (!archiver->has_conflict &&
+              uv_now(watch->host->loop) - watch->examined_ms >= EXAMINE_EVERY_MS)));
 }
 
 static void run_look(struct action *action, int step)
@@ -213,6 +220,7 @@ static void run_look(struct action *action, int step)
         }
         return;
     case FINISH:
+        progress->is_failing = archiver->is_failing;
         if (archiver->mode == ARCHIVE_ALWAYS || progress_count_inherited(progress, record) == 0) {
             progress->segment_bytes = archiver->mode == ARCHIVE_OFF ? 0 : archiver->segment_bytes;
             watch->trouble[0] = '\0';

@@ -29,6 +29,7 @@ void progress_read(const json_t *memo, struct archive_progress *ret_progress)
         ret_progress->segment_bytes = (uint64_t)bytes;
         ret_progress->segment = (uint64_t)json_integer_value(json_object_get(memo, "segment"));
         ret_progress->timeline = (uint32_t)json_integer_value(json_object_get(memo, "timeline"));
+        ret_progress->is_failing = json_is_true(json_object_get(memo, "failing"));
         read_suspect(memo, ret_progress->suspect);
     }
     const char *first, *last, *reason;
@@ -50,9 +51,10 @@ json_t *progress_write(const struct archive_progress *progress)
     if (progress->segment_bytes == 0 && gap->files == 0) {
         return json_null();
     }
-    return json_pack("{s:I, s:I, s:I, s:s*, s:o}", "segment_bytes", (json_int_t)progress->segment_bytes,
-                     "segment", (json_int_t)progress->segment, "timeline", (json_int_t)progress->timeline,
-                     "suspect", progress->suspect[0] != '\0' ? progress->suspect : NULL, "gap",
+    return json_pack("{s:o*, s:I, s:I, s:I, s:s*, s:o}", "failing", progress->is_failing ? json_true() : NULL,
+                     "segment_bytes", (json_int_t)progress->segment_bytes, "segment",
+                     (json_int_t)progress->segment, "timeline", (json_int_t)progress->timeline, "suspect",
+                     progress->suspect[0] != '\0' ? progress->suspect : NULL, "gap",
                      gap->files == 0 ? json_null()
                                      : json_pack("{s:I, s:s, s:s, s:s, s:I}", "files", (json_int_t)gap->files,
                                                  "first", gap->first, "last", gap->last, "reason",

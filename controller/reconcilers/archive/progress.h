@@ -28,6 +28,8 @@ struct archive_progress {
     /* Except this file, whose command was killed and then failed. It is settled like an inherited one. Or empty. */
     char suspect[WAL_NAME_SIZE];
     struct archive_gap gap;
+    bool
+        is_failing; /* At the last look. What the archive has from @segment on may then be another history's. */
 };
 
 /* NULL, or a memo that cannot be read, gives a cluster that does not archive. */

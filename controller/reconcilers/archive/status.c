@@ -73,10 +73,13 @@ static void report_stall(const char *primary, const struct archiver *archiver,
                    (unsigned long long)archiver->waiting, (unsigned long long)(archiver->waited_ms / 1000),
                    *failed != '\0' ? " The last attempt failed for " : "", failed,
                    *failed != '\0' ? "." : "");
-    problem_list_add(report->problems, REPORT_WARNING, primary,
-                     PROBLEM(.code = "archive_stalled", .subject = primary, .message = message,
-                             .detail = detail,
-                             .hint = "Check archive_command and the server log on that node."));
+    problem_list_add(
+        report->problems, REPORT_WARNING, primary,
+        PROBLEM(.code = "archive_stalled", .subject = primary, .message = message, .detail = detail,
+                .hint =
+                    archiver->has_conflict
+                        ? "The repository has that file with other contents, as after a restore of the hosts from VM backups. Move to a new repository: see docs/vm-backups.md."
+                        : "Check archive_command and the server log on that node."));
 }
 
 void archive_report(const struct core *core, const struct archive_progress *progress,

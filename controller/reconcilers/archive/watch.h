@@ -24,6 +24,7 @@ struct archiver {
     bool has_archived_history;
     bool has_succeeded; /* The last attempt did. */
     bool is_failing;    /* The last attempt failed, and a file is waiting. */
+    bool has_conflict;  /* The archive has that file, with other contents. */
     char failed[FAILED_SIZE];
 };
 
@@ -40,6 +41,7 @@ struct watch {
     void (*looked)(void *ctx); /* Waits for the end of a look. */
     void *looked_ctx;
     char examined[FAILED_SIZE]; /* A failing file about which the primary's agent can do no more. */
+    uint64_t examined_ms;
 
     /* Of the look that is under way. */
     struct archive_progress progress;

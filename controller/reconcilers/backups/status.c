@@ -7,6 +7,7 @@
 #include "base/json_each.h"
 #include "base/names.h"
 #include "base/timestamp.h"
+#include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 
 #define STALE_HELP "1: there is no usable backup, or it is older than twice the interval and 10 minutes."
@@ -265,9 +266,12 @@ static void report_policy(const struct backups *backups, const struct core *core
     /* The archive's reconciler has reported before this one, and knows the present. */
     (void)timestamp_parse(json_text_at(json_object_get(report->members, "archive"), "archived_until"),
                           &until_ms);
-    until_ms = from_ms == 0                                   ? 0
-               : until_ms > json_time_at(catalog, "until_ms") ? until_ms
-                                                              : json_time_at(catalog, "until_ms");
+    /* pgBackRest goes on with later files while one fails, also if that one is there from another history. */
+    struct archive_progress progress;
+    progress_read(backups_memo(backups, core, ARCHIVE_MEMO), &progress);
+    const int64_t surveyed_ms = json_time_at(catalog, progress.is_failing ? "confirmed_ms" : "until_ms");
+    until_ms = until_ms > surveyed_ms ? until_ms : surveyed_ms;
+    until_ms = from_ms != 0 && until_ms > from_ms ? until_ms : from_ms;
     json_t *shown = backups_show_policy(memo), *tasks = show_tasks(backups, core, memo);
     (void)json_object_update_new(
         shown,
