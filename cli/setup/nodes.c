@@ -189,9 +189,9 @@ int run_node_remove(struct cli *cli)
         return complain_of(
             EXIT_REFUSED,
             PROBLEM(.code = "not_confirmed",
-                    .message =
-                        PHRASE("removing the %s %s needs a confirmation, and there is no terminal to ask on",
-                               is_witness ? "witness" : "controller", change.node),
+                    .message = PHRASE(
+                        "removing the controller %s needs a confirmation, and there is no terminal to ask on",
+                        change.node),
                     .hint = "Pass --yes to remove it."));
     }
     const char *what = text_printf("%s %s",

@@ -466,7 +466,7 @@ static bool prove_rule(struct core *core, struct commands *out)
     }
     if (prove->state != TASK_DONE && !MUTANT("r7-no-marker")) {
         const char *name = view_name(core, primary);
-        const char *message = rule->acks == 0 ? PHRASE("waiting for %s to flush its WAL", name)
+        const char *message = rule->acks == 0 ? PHRASE("checking that %s commits without a standby", name)
                                               : PHRASE("waiting for %u standby%s to confirm the WAL of %s",
                                                        rule->acks, rule->acks == 1 ? "" : "s", name);
         return reason_wait_for(

@@ -71,6 +71,7 @@ def test_clients_pass_a_full_standby_and_leave_a_wedged_primary(lab):
     assert ask(site.application, with_hosts(site.dsn, [db2, db1]), "SELECT NOT pg_is_in_recovery()")
     reader.cursor().execute("SELECT 1")
     wait_named_full(db1, db2)
+    assert "db2 has no free connections" in db1.run("pgregent switchover --to db2 --dry-run")
     db2.run(SAVE_AND_RELOAD)
     assert "Connection refused" in find_error(site, db2)
     leaked.clear()

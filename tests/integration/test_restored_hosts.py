@@ -1,11 +1,13 @@
 """Hosts that return from backups of their disks (R18, docs/vm-backups.md)."""
 import contextlib
+import datetime
 import re
 import time
 
 import pytest
 import yaml
 
+from lab.backups import BackedUp
 from lab.client import Client
 from lab.guides import blocks
 from lab.installation import Installation, ask
@@ -158,3 +160,31 @@ def test_the_leader_admits_the_standbys_if_the_primarys_agent_hangs(lab):
     wait_for(lambda: db1.sql(SLOTS) == [("pgregent_db2 pgregent_db3",)], "the leader opens the slots", 90, every=0.5)
     db1.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
     assert site.wait_healthy() is db1
+
+
+@pytest.mark.on_request
+def test_the_restorable_span_does_not_grow_over_two_histories(lab):
+    site = BackedUp(lab)
+    site.set_up()
+    primary = site.wait_healthy(can_fail_over=True)
+
+    def write_segments(count):
+        for _ in range(count):
+            primary.sql("SELECT pg_logical_emit_message(true, 'test', random()::text)")
+            name = primary.sql("SELECT pg_walfile_name(pg_switch_wal())")[0][0]
+        wait_for(lambda: any(name in each for each in site.repository.files("archive/")), f"{name} is archived", 90)
+
+    directory = lab.directory / "backups"
+    directory.mkdir()
+    for machine in [*site.others(primary), primary]:
+        site.back_up_disk(machine, directory)
+    write_segments(3)
+    for machine in site.machines:
+        machine.restore(directory)
+    restored = datetime.datetime.now(datetime.timezone.utc)
+    site.boot(*site.machines)
+    assert site.wait_healthy() is primary
+    write_segments(6)
+    site.wait_status(lambda status: any("VM backups" in (each["hint"] or "") for each in status["problems"]), "the hint")
+    site.backups()  # It reads the repository anew.
+    assert datetime.datetime.fromisoformat(site.status()["backups"]["restorable_until"]) < restored

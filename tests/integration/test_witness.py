@@ -155,3 +155,19 @@ def test_a_witness_leaves_joins_again_and_is_removed(hosts):
     db1.run("pgregent node remove witness --yes")
     wait_for_rules(db2)
     witness.run("pgregent leave --yes")
+
+
+@pytest.mark.on_request
+def test_a_lost_witness_is_replaced(lab):
+    site = install_in_sites(lab, *guides.blocks("sites.md", "Two database hosts and a witness"))
+    db1, (witness,) = site.machines[0], site.witnesses
+    remove, invite, join = guides.blocks("hosts.md", "Replace a witness")
+    wait_for_leader_beside_a_server(site)
+    witness.power_off()
+    assert "removing the controller witness needs a confirmation" in db1.run(remove, expect=3)
+    guides.check_output(*guides.outputs("hosts.md", "Replace a witness"), db1.run(f"{remove.strip()} --yes"))
+    witness.wipe()
+    site.boot(witness)
+    witness.run(join, TOKEN.search(db1.run(invite))[1] + "\ny\n")
+    site.wait_healthy(can_fail_over=True)
+    assert list_controllers(db1)["witness"]["witness"]

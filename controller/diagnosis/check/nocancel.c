@@ -1,6 +1,8 @@
 /* Which sessions of a node could report a commit as done after a cancel request, although no standby has it. */
 #include "cluster/nocancel.h"
 
+#include <string.h>
+
 #include "controller/diagnosis/check/inspection.h"
 
 #define PACKAGED "/usr/lib/pgregent/" NOCANCEL_LIBRARY

@@ -160,7 +160,7 @@ static void attend_stop(struct contact *contact, const struct core *core, uint32
                record->nodes[record->primary].spec.name);
     } else if (!record_is_recovering(record) && record->nodes[node].duty == DUTY_NONE &&
                core_has_left(core, node)) {
-        answer(contact, "this server can stop: %s is the primary, and no commit or reader needs this one",
+        answer(contact, "%s is the primary, so this server can stop",
                record->nodes[record->primary].spec.name);
     }
 }
