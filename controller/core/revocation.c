@@ -291,7 +291,7 @@ static bool revoke(struct core *core, struct commands *out)
         entry->text, sizeof entry->text, "frozen: %s; %s", view_names(core, frozen, names, sizeof names),
         unblocked > 0 ? "the old primary may still acknowledge commits, and their loss was accepted"
         : entry->flag ? "replication was asynchronous, so they may lack the last commits"
-                      : "without them, the old primary has too few standbys to acknowledge a commit");
+                      : "without them, the old primary cannot acknowledge a commit");
     return true;
 }
 

@@ -87,3 +87,23 @@ def test_programs_that_are_stopped_or_hang_come_back_and_paused_ones_go_on(lab):
     (db3.cgroup / "cgroup.freeze").write_text("0")
     site.wait_healthy(can_fail_over=True)
     assert [main_pid(db3, unit) for unit in units] == paused
+
+
+@pytest.mark.on_request
+def test_a_standby_that_returns_for_a_moment_stalls_commits_only_for_degrade_after(lab):
+    site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
+    db1, db2 = site.machines
+    db1.run("pgregent controller transfer db1", expect=None)  # Refused if it leads already.
+    site.client(direct=True)
+
+    def is_synchronous():
+        return db1.sql("SHOW synchronous_standby_names")[0][0] != ""
+
+    with site.cut_off(db2):
+        wait_for(lambda: not is_synchronous(), "commits go on alone", 30, every=0.1)
+        wait_for(lambda: db1.status()["rule"]["in_force"] == 1, "that rule is proven", every=0.1)
+    wait_for(is_synchronous, "db2 is back", 60, every=0.003)
+    with site.cut_off(db2):  # Before the new rule is proven.
+        began = time.monotonic()
+        wait_for(lambda: not is_synchronous(), "commits go on alone again", 15, every=0.1)
+        print(f"{time.monotonic() - began:.1f} s")

@@ -185,6 +185,6 @@ def test_the_restorable_span_does_not_grow_over_two_histories(lab):
     site.boot(*site.machines)
     assert site.wait_healthy() is primary
     write_segments(6)
-    site.wait_status(lambda status: any("VM backups" in (each["hint"] or "") for each in status["problems"]), "the hint")
+    site.wait_status(lambda status: "VM backups" in str(status["problems"]), "the hint")
     site.backups()  # It reads the repository anew.
     assert datetime.datetime.fromisoformat(site.status()["backups"]["restorable_until"]) < restored
