@@ -23,6 +23,7 @@ def main_pid(machine, unit):
     return int(machine.run(f"systemctl show --value --property MainPID {unit}"))
 
 
+@pytest.mark.on_request
 def test_each_fault_is_named_by_its_cause(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
@@ -31,6 +32,8 @@ def test_each_fault_is_named_by_its_cause(lab):
         assert row in " ".join(db1.run(f"pgregent config {change} --yes").split())
         wait_for(lambda: "nocancel" in db3.sql("SHOW session_preload_libraries")[0][0], "the agent's library is back")
 
+    site.restart(db2)  # A minute after its start, a postmaster looks for its lock file, and ends without it.
+    site.wait_healthy()
     db3.run("sed -i 's/^listen_port.*/listen_port = 6433/' /etc/pgbouncer/pgbouncer.ini; systemctl restart pgbouncer")
     db2.run(f"rm -r {db2.data}/*")
     stalled = wait_for(lambda: find_problem(db1, "node_stalled"), "logins to db2 fail", 30, every=0.5)
