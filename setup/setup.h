@@ -67,7 +67,7 @@ struct host {
     const char *aside;
     json_t *settings;    /* For postgresql.conf. */
     json_t *carried;     /* Those of them that were on the server's command line; or NULL. */
-    const char *restart; /* Why the running server needs one; "": it does not. */
+    const char *restart; /* What the running server needs one for, after "to"; "": it does not. */
     int is_delayed, has_archive;
     int defers_adoption; /* The primary has synchronous standbys, so the first of them adopts it when it joins. */
     int pooler;          /* enum pooler_kind */
