@@ -5,7 +5,7 @@ foreach directory : ['backup', 'barrier', 'configure', 'data', 'discarded', 'hea
   subdir(directory)
 endforeach
 
-agent_needs = [admission_dep, cluster_dep, declaration_dep, hooks_dep, keys_dep, pg_dep, policy_dep,
+agent_needs = [admission_dep, cluster_dep, declaration_dep, hooks_dep, host_facts_dep, keys_dep, pg_dep, policy_dep,
   repository_dep, routing_dep, server_files_dep, vip_dep]
 agent_library = static_library('agent', agent_sources,
   c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()), dependencies: agent_needs)

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 /* The lines of postmaster.pid, from src/include/utils/pidfile.h. */
-enum { LINE_PID = 1, LINE_PORT = 4, LINE_SOCKET_DIR = 5, LINE_ADDRESS = 6, LINE_STATUS = 8 };
+enum { LINE_PID = 1, LINE_TIME = 3, LINE_PORT = 4, LINE_SOCKET_DIR = 5, LINE_ADDRESS = 6, LINE_STATUS = 8 };
 
 void postmaster_parse(const char *text, struct postmaster *ret_postmaster)
 {
@@ -18,6 +18,8 @@ void postmaster_parse(const char *text, struct postmaster *ret_postmaster)
         if (line == LINE_PID) {
             postmaster->pid =
                 number > 1 && number < INT_MAX ? (pid_t)number : 0; /* Single-user mode: negative. */
+        } else if (line == LINE_TIME) {
+            postmaster->started_s = (uint32_t)number;
         } else if (line == LINE_PORT) {
             postmaster->port = number > 0 && number <= UINT16_MAX ? (uint32_t)number : 0;
         } else if (line == LINE_SOCKET_DIR) {

@@ -10,6 +10,7 @@
 /* The file may be left over from a server that was killed. Missing lines are 0 or empty. */
 struct postmaster {
     pid_t pid;
+    uint64_t started_s;
     uint32_t port;
     char socket_dir[PATH_SIZE_MAX];
     char address[HOST_SIZE]; /* The first of listen_addresses. */

@@ -21,6 +21,11 @@ static const struct field stop_fields[] = {FIELD_U64(struct stop_answer, postmas
                                            FIELD_TEXT(struct stop_answer, text, .is_prose = true), FIELD_END};
 static const struct schema stop_schema = SCHEMA("stop", struct stop_answer, stop_fields);
 
+static const struct field host_orders_fields[] = {
+    FIELD_U64(struct host_orders, survey), FIELD_U64(struct host_orders, digest),
+    FIELD_BOOL(struct host_orders, is_unfit, .key = "unfit"), FIELD_END};
+static const struct schema host_orders_schema = SCHEMA("host", struct host_orders, host_orders_fields);
+
 static const struct field leader_orders_fields[] = {
     FIELD_STRUCTS(struct leader_orders, nodes, n_nodes, node_address_schema, .key = "peers",
                   FIELD_IF(struct leader_orders, has_nodes)),
@@ -44,6 +49,7 @@ static const struct field leader_orders_fields[] = {
     FIELD_BOOL(struct leader_orders, is_taken_over, .key = "taken_over"),
     FIELD_BOOL(struct leader_orders, has_no_takeover, .key = "no_takeover"),
     FIELD_STRUCT(struct leader_orders, notes, notes_schema),
+    FIELD_STRUCT(struct leader_orders, host, host_orders_schema),
     FIELD_ARRAY(struct leader_orders, controllers, n_controllers, TEXT),
     FIELD_TEXT(struct leader_orders, role),
     FIELD_JSON(struct leader_orders, revoked),
@@ -97,6 +103,11 @@ static const struct field suspect_fields[] = {FIELD_ARRAY(struct suspect_status,
                                               FIELD_END};
 static const struct schema suspect_schema = SCHEMA("suspect", struct suspect_status, suspect_fields);
 
+static const struct field host_fields[] = {
+    FIELD_U64(struct host_status, server), FIELD_U64(struct host_status, survey),
+    FIELD_U64(struct host_status, digest), FIELD_JSON(struct host_status, facts), FIELD_END};
+static const struct schema host_schema = SCHEMA("host", struct host_status, host_fields);
+
 static const struct field agent_status_fields[] = {
     FIELD_TEXT(struct agent_status, version),
     FIELD_STRUCT(struct agent_status, server, server_schema),
@@ -109,6 +120,7 @@ static const struct field agent_status_fields[] = {
     FIELD_STRUCT(struct agent_status, vip, vip_schema),
     FIELD_STRUCT(struct agent_status, disk, disk_schema),
     FIELD_STRUCT(struct agent_status, suspect, suspect_schema),
+    FIELD_STRUCT(struct agent_status, host, host_schema, FIELD_IF(struct agent_status, has_host)),
     FIELD_BOOL(struct agent_status, is_locked_out, .key = "locked_out"),
     FIELD_JSON(struct agent_status, progress),
     FIELD_JSON(struct agent_status, settings),

@@ -39,6 +39,13 @@ struct stop_answer {
     char text[AGENT_REASON_SIZE + 64]; /* Empty: it has to wait. */
 };
 
+/* cluster/host_facts.h */
+struct host_orders {
+    uint64_t survey; /* When it changes, all databases are visited again. */
+    uint64_t digest; /* Of the facts that the leader has from this node. */
+    bool is_unfit;   /* By those facts, it must get no readers. */
+};
+
 struct leader_orders {
     bool is_from_leader;
     bool has_nodes; /* They are sent once on each connection, and when they change. */
@@ -65,6 +72,7 @@ struct leader_orders {
 
     bool is_taken_over, has_no_takeover; /* Neither, if the leader cannot reach the other site (R16). */
     struct leader_notes notes;
+    struct host_orders host;
     unsigned n_controllers; /* The barrier spares their hosts, and their @role. */
     char controllers[CONTROLLERS_LISTED_MAX][PEER_ADDRESS_SIZE];
     char role[64];
@@ -128,6 +136,13 @@ struct suspect_status {
     char files[SUSPECTS_LISTED_MAX][64], directory[AGENT_REASON_SIZE / 2];
 };
 
+struct host_status {
+    uint64_t server; /* Differs for each start of the server; 0: none runs. */
+    uint64_t survey; /* The last that it has finished. */
+    uint64_t digest; /* 0: the databases have not been visited since that start. */
+    json_t *facts;   /* Only if the leader has another digest. */
+};
+
 struct agent_status {
     char version[32];
     struct server_status server;
@@ -141,6 +156,8 @@ struct agent_status {
     struct vip_status vip;
     struct disk_status disk;
     struct suspect_status suspect;
+    bool has_host;
+    struct host_status host;
     bool is_locked_out;   /* The replication role of `init` has another password than this host's passfile. */
     json_t *progress;     /* agent/lock.h */
     json_t *settings;     /* agent/trial.h */

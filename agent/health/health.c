@@ -179,6 +179,11 @@ void health_share_opening(uint64_t until_ms)
     health_tell_peers();
 }
 
+void health_note_host(bool is_unfit)
+{
+    health.routing.is_host_unfit = is_unfit;
+}
+
 void health_take_sample(void)
 {
     sampler_ask(&health.sampler);

@@ -28,4 +28,7 @@ void health_tell_peers(void);
 void health_take_sample(void);
 void health_test_logins(bool tests);
 
+/* Sets routing.is_host_unfit. */
+void health_note_host(bool is_unfit);
+
 #endif

@@ -92,6 +92,7 @@ static void answer_status(struct client *client)
     struct postmaster postmaster;
     struct agent_status status = {.version = PGREGENT_VERSION,
                                   .is_full = health_routing()->local.is_full,
+                                  .has_host = true,
                                   .is_locked_out = own_roles_are_locked_out(),
                                   .progress = lock_read_progress(config->state_dir),
                                   .settings = trial_describe(config),
@@ -104,8 +105,9 @@ static void answer_status(struct client *client)
     vip_describe(&status.vip);
     space_describe(&status.disk);
     archiver_describe_suspects(config, &status.suspect);
-    if (!postmaster_read(config->data_dir,
-                         &postmaster)) { /* The leader compares this with what its probes find. */
+    const bool runs = postmaster_read(config->data_dir, &postmaster);
+    host_facts_describe(runs ? &postmaster : NULL, &status.host);
+    if (!runs) { /* The leader compares this with what its probes find. */
         (void)text_format(status.vacant, sizeof status.vacant, "%s", config->data_dir);
     } else if (strcmp(postmaster.status, "ready") == 0) {
         status.port = postmaster.port;
@@ -124,6 +126,7 @@ static void take_orders(struct agent *agent, const json_t *arguments)
     revocations_hear_leader(&agent->config, orders.revoked);
     if (health_hear_leader(&orders)) {
         restarter_hear_leader(agent, &orders);
+        host_facts_hear_leader(&orders);
     }
     direct_hear_leader(&orders);
     admissions_hear_leader(agent, orders.hosts);

@@ -6,6 +6,7 @@
 #include <jansson.h>
 
 #include "agent/agent.h"
+#include "agent/postmaster.h"
 #include "agent/routing/decision.h"
 
 /* Listens for controllers and for the cluster's other agents. */
@@ -44,6 +45,11 @@ void comparison_hear_peer(const struct peer_report *report);
 
 /* Makes the commits of the primary's subscriptions synchronous. Every second. */
 void subscriptions_tick(const struct agent *agent);
+
+/* What the data needs from this host. Every second, and with each `status` request. @postmaster NULL: none runs. */
+void host_facts_tick(const struct agent *agent);
+void host_facts_hear_leader(const struct leader_orders *orders);
+void host_facts_describe(const struct postmaster *postmaster, struct host_status *ret_status);
 
 /* Drops the password lookup of release 0.2.0. Every second, and with the reports of the other agents. */
 void old_lookup_tick(const struct agent *agent);

@@ -26,6 +26,7 @@ static void on_tick(uv_timer_t *timer)
     if (health_is_watching()) {
         peers_maintain(agent, health_routing(), on_peer);
     }
+    host_facts_tick(agent);
     restarter_tick(agent);
     trial_watch_tick(agent);
     pools_tick(agent);

@@ -74,6 +74,7 @@ struct routing {
     const struct agent_config *config;
     struct sample local;
     bool lacks_data;    /* By the agent's own look at the files. */
+    bool is_host_unfit; /* It lacks what the data needs, or that is not known since the server's start. */
     bool loses_packets; /* On its connections to all other agents. */
     uint64_t awake_ms;  /* When the agent started, or last came out of a stall. */
     uint64_t ticked_ms, deaf_until_ms;

@@ -184,8 +184,12 @@ uint32_t choice_find_successor(const struct core *core, nodeset excluded, nodese
 {
     const nodeset unfit = fitness_unfit(core), misplaced = find_misplaced(core, followers);
     const nodeset failed = cooldown_nodes(core);
+    nodeset wrong = 0;
+    for (uint32_t i = 0; i < core->n_slots; i++) {
+        wrong |= core->fitness[i].host.is_wrong ? NODE_BIT(i) : 0;
+    }
     const nodeset avoided[] = {
-        unfit | misplaced | failed, unfit | misplaced, unfit | failed, unfit, misplaced, 0};
+        unfit | misplaced | failed, unfit | misplaced, unfit | failed, unfit, wrong | misplaced, wrong, misplaced, 0};
     uint32_t found = NO_NODE;
     for (size_t i = 0; found == NO_NODE && i < sizeof avoided / sizeof avoided[0]; i++) {
         found = find_likely(core, excluded | avoided[i]);
@@ -241,6 +245,9 @@ static bool is_preferred(const struct core *core, uint32_t node, uint32_t to, ui
     }
     if (a_stops != b_stops) {
         return b_stops;
+    }
+    if (core->fitness[node].host.is_wrong != core->fitness[to].host.is_wrong) {
+        return core->fitness[to].host.is_wrong;
     }
     const nodeset unfit = fitness_unfit(core) & (NODE_BIT(node) | NODE_BIT(to));
     if (nodeset_count(unfit) == 1) {

@@ -206,6 +206,13 @@ const char *result_code(const struct result *result);
 
 enum { FREEZE_QUICK_MS = 3000 };
 
+/* Does a standby's host give the data what it needs (controller/reconcilers/hosts)? */
+struct host_fitness {
+    bool is_pending;       /* It has not been compared since it was down or its server started. */
+    bool is_wrong;         /* @fault means wrong answers, which are worse than errors. */
+    char fault[TEXT_SIZE]; /* With the node's name. Empty: it has none, or no other node is better off. */
+};
+
 /* How well a standby could take part in a recovery (controller/fitness). It guides choices, and no proof rests on it.
  * All zero: nothing is known against the standby. */
 struct fitness {
@@ -215,6 +222,7 @@ struct fitness {
     bool is_replaying;        /* It has a backlog, and nothing holds its replay up. */
     uint64_t replay_ms;       /* How long it would need to replay all its WAL. */
     char obstacle[TEXT_SIZE]; /* What is in the way of a freeze now: "its replay is paused". */
+    struct host_fitness host;
 };
 
 struct event {

@@ -32,6 +32,11 @@ bool core_lacks_data(const struct core *core, uint32_t node)
     return false;
 }
 
+bool core_doubts_host(const struct core *core, uint32_t node)
+{
+    return core->fitness[node].host.is_pending || core->fitness[node].host.fault[0] != '\0';
+}
+
 uint64_t fitness_freeze_ms(const struct core *core, uint32_t node)
 {
     return core->fitness[node].cannot_freeze ? UINT64_MAX : core->fitness[node].replay_ms;
@@ -46,11 +51,17 @@ nodeset fitness_impaired(const struct core *core)
     return impaired;
 }
 
+unsigned fitness_rank_faults(const struct core *core, uint32_t node)
+{
+    const struct fitness *fitness = &core->fitness[node];
+    return fitness->host.is_wrong ? 2 : fitness->cannot_lead || fitness->host.fault[0] != '\0';
+}
+
 nodeset fitness_unfit(const struct core *core)
 {
     nodeset unfit = fitness_impaired(core);
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        unfit |= core->fitness[i].cannot_lead ? NODE_BIT(i) : 0;
+        unfit |= core->fitness[i].cannot_lead || core_doubts_host(core, i) ? NODE_BIT(i) : 0;
     }
     return unfit;
 }

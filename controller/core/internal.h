@@ -155,6 +155,8 @@ nodeset fitness_impaired(const struct core *core);
 
 /* Those, and the ones that would not work as a primary. */
 nodeset fitness_unfit(const struct core *core);
+/* As a primary it would: 0 work, 1 give errors, 2 give wrong answers. */
+unsigned fitness_rank_faults(const struct core *core, uint32_t node);
 
 /* @eligible without its impaired standbys, as far as the others can supply `acks`. */
 nodeset fitness_drop_impaired(const struct core *core, nodeset eligible);

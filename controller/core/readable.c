@@ -63,7 +63,7 @@ static bool takes_readers(const struct core *core, uint32_t node)
     if (it->spec.no_reads || it->drained || it->fenced || it->duty != DUTY_NONE || is_promoted ||
         node == record_restarting(record) ||
         ((core->stopping | core->outcome.failing) & NODE_BIT(node)) != 0 || core->time_lags[node].is_late ||
-        core_lacks_data(core, node)) {
+        core_lacks_data(core, node) || core_doubts_host(core, node)) {
         return false;
     }
     if (!view_is_streaming(core, node)) {

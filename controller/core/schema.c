@@ -381,10 +381,16 @@ static const struct field observation_fields[] = {
 };
 const struct schema observation_schema = SCHEMA("observation", struct observation, observation_fields);
 
+static const struct field host_fields[] = {FIELD_BOOL(struct host_fitness, is_pending),
+                                           FIELD_BOOL(struct host_fitness, is_wrong),
+                                           FIELD_TEXT(struct host_fitness, fault), FIELD_END};
+static const struct schema host_schema = SCHEMA("host", struct host_fitness, host_fields);
+
 static const struct field fitness_fields[] = {
     FIELD_BOOL(struct fitness, is_impaired), FIELD_BOOL(struct fitness, cannot_freeze),
     FIELD_BOOL(struct fitness, cannot_lead), FIELD_U64(struct fitness, replay_ms),
     FIELD_TEXT(struct fitness, obstacle),    FIELD_BOOL(struct fitness, is_replaying),
+    FIELD_STRUCT(struct fitness, host, host_schema),
     FIELD_END,
 };
 const struct schema fitness_schema = SCHEMA("fitness", struct fitness, fitness_fields);

@@ -62,7 +62,7 @@ static bool is_worth_waiting(const struct core *core, uint32_t node, uint32_t ot
     if (node == core->record.recovery.wanted) {
         return advances || recovery_is_planned(core);
     }
-    if (core->fitness[other].cannot_lead && !fitness->cannot_lead) {
+    if (fitness_rank_faults(core, other) > fitness_rank_faults(core, node)) {
         return advances;
     }
     return core->now_ms - core->epoch_since_ms + fitness->replay_ms < FREEZE_QUICK_MS &&

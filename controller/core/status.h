@@ -45,6 +45,9 @@ bool core_has_left(const struct core *core, uint32_t node);
 /* Does the standby @node lack data that another node has? It is then not promoted, and gets no readers. */
 bool core_lacks_data(const struct core *core, uint32_t node);
 
+/* Does the host of @node lack what the data needs, or has it yet to be compared? */
+bool core_doubts_host(const struct core *core, uint32_t node);
+
 /* The primary's WAL sender for @node, if that has not replied for so long that it no longer counts as streaming. */
 const struct sender *core_silent_sender(const struct core *core, uint32_t node);
 

@@ -26,7 +26,8 @@ struct reconciler_report {
     json_t *measurements; /* Array, as in the cluster's JSON. */
     /* Set by a caller that wants results from @since_ms or later, and waits for each for at most @patience_ms. */
     uint64_t since_ms, patience_ms;
-    bool is_awaited; /* Some such result may yet come in time. */
+    bool is_thorough; /* It also wants those that are costly. */
+    bool is_awaited;  /* Some such result may yet come in time. */
 };
 
 /* What a measurement is of. */

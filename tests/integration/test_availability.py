@@ -426,7 +426,7 @@ def test_a_node_that_lacks_a_locale_is_named_and_not_promoted(lab):
     site.wait_caught_up()
     lines = [line for line in db1.run("pgregent check").splitlines() if "xx_XX.utf8" in line]
     assert [name for name in ("db1", "db2", "db3") if name in " ".join(lines)] == ["db2"], lines
-    wait_for(lambda: "xx_XX.utf8" in db1.status()["failover_ready"]["reason"], "status names it", every=0.5)
+    assert "xx_XX.utf8" in db1.run("pgregent status") and db1.status()["failover_ready"]["ready"]
     assert "xx_XX.utf8" in db1.run("pgregent switchover --to db2", expect=3)
     with site.without_power(db1):
         assert wait_for(lambda: {db3.status()["primary"]} - {"db1", None}, "a failover", every=0.5) == {"db3"}
@@ -435,6 +435,7 @@ def test_a_node_that_lacks_a_locale_is_named_and_not_promoted(lab):
     site.wait_healthy()
     db3.sql("UPDATE pg_database SET datcollate = 'nowhere', datctype = 'nowhere' WHERE datname = 'shop'")
     site.wait_caught_up()
+    db3.run("pgregent check")
     site.make_primary(db2)  # It is no worse than the primary now.
 
 

@@ -38,7 +38,8 @@ LAYERS = [
     "controller/reconcilers/runner controller/reconcilers/archive",
     "controller/reconcilers/slots controller/reconcilers/reads controller/reconcilers/impostors"
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
-    " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return",
+    " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return"
+    " controller/reconcilers/hosts",
     "controller/reconcilers/settings",
     "controller/reconcilers/backups controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",

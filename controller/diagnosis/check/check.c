@@ -115,7 +115,6 @@ static void judge_cluster(struct action *action)
             n_primaries == 0 ? "Add the primary to the specification, or promote a standby."
                              : "Stop the nodes that should be standbys, and clone them with pg_basebackup.");
     }
-    compare_locales(action);
     if (n_primaries != 1) {
         return;
     }

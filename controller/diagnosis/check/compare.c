@@ -211,28 +211,6 @@ static void count_synchronous_standbys(struct action *action)
     }
 }
 
-void compare_locales(struct action *action)
-{
-    const struct facts *nodes = action->inspection->nodes;
-    const char *primary_lacks = "";
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        primary_lacks = nodes[i].is_known && !nodes[i].in_recovery ? nodes[i].missing_locale : primary_lacks;
-    }
-    for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const char *locale = nodes[i].missing_locale;
-        if (*locale == '\0') {
-            continue;
-        }
-        /* A database that is unusable already must not cost the cluster its switchovers. */
-        const unsigned effects = strcmp(locale, primary_lacks) == 0 ? EFFECT_SHOWN : EFFECT_UNFIT;
-        finding_set_fix(
-            finding_add(action, FINDING(FINDING_WARNING, effects, .code = "locale_missing"), i,
-                        "its host lacks the locale %s, so it refuses logins to the databases that use it",
-                        locale),
-            "Generate the locale there, and restart PostgreSQL.");
-    }
-}
-
 void compare_nodes(struct action *action)
 {
     const struct inspection *it = action->inspection;

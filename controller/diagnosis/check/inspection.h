@@ -23,7 +23,6 @@ struct facts {
     char replicator[64]; /* The role of its replication login; empty: libpq or a service file decides. */
     char sender_host[HOST_SIZE]; /* Where it streams from; empty: it does not. */
     uint32_t sender_port;
-    char missing_locale[128]; /* The first that a database needs and its host lacks; empty: none. */
     struct setting_value settings[SETTING_NR];
     struct snapshot snapshot;
     struct slot_view slots;                            /* Version 0: not read. */
@@ -91,9 +90,6 @@ void access_judge(struct action *action);
 
 /* Compares the standbys with the primary and with each other. Needs the primary. */
 void compare_nodes(struct action *action);
-
-/* Does not need the primary, because a failover depends on the result. */
-void compare_locales(struct action *action);
 
 /* Is @node a standby that answered and may be promoted? */
 bool is_candidate(const struct action *action, uint32_t node);

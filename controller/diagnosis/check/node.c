@@ -62,11 +62,6 @@ static const char barred_owners_sql[] =
     "SELECT rolname FROM pg_roles WHERE rolcanlogin AND oid <> 10 AND oid IN (SELECT datdba FROM pg_database)"
     " AND oid IN (" PRIVILEGED_ROLES_IN("pg_roles") ") ORDER BY 1 LIMIT 5";
 
-/* A standby replays a database whatever its locale, but admits no session to it. This fails with that locale's name. */
-static const char locales_sql[] =
-    "SELECT set_config('lc_time', locale, true) FROM (SELECT DISTINCT"
-    " unnest(ARRAY[datcollate, datctype]::text[]) AS locale FROM pg_database WHERE datallowconn) AS used";
-
 static const char senders_sql[] =
     "SELECT application_name, host(client_addr) FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')";
 
@@ -330,26 +325,6 @@ static void run_primary_questions(struct action *action, int step)
     }
 }
 
-static void run_locales(struct action *action, int step)
-{
-    enum { START, DONE, FAILED };
-    if (step == START) {
-        action_rescue(action, FAILED);
-        action_ask(action, action->look, DONE, "%s", locales_sql);
-        return;
-    }
-    if (step == FAILED && strcmp(action->error.sqlstate, "22023") == 0) {
-        const char *name = strrchr(action->error.message, ':');
-        struct facts *facts = facts_of(action);
-        (void)snprintf(facts->missing_locale, sizeof facts->missing_locale, "%.100s",
-                       name == NULL ? action->error.message : name + strspn(name, ": "));
-    } else if (step == FAILED) {
-        action_fail_again(action);
-        return;
-    }
-    action_return(action);
-}
-
 static const struct requirement *rights_for(const struct facts *facts)
 {
     return facts->version >= 150000 ? required_rights : required_old_rights;
@@ -357,21 +332,7 @@ static const struct requirement *rights_for(const struct facts *facts)
 
 void run_inspection(struct action *action, int step)
 {
-    enum {
-        START,
-        ASK,
-        SEEN,
-        REPLICATOR,
-        RIGHTS,
-        SETTINGS,
-        ASK_FILES,
-        FILES,
-        CANCELS,
-        LOCALES,
-        ACCESS,
-        DONE,
-        FAILED
-    };
+    enum { START, ASK, SEEN, REPLICATOR, RIGHTS, SETTINGS, ASK_FILES, FILES, CANCELS, ACCESS, DONE, FAILED };
     struct facts *facts = facts_of(action);
     action_rescue(action, FAILED);
     switch (step) {
@@ -403,8 +364,7 @@ void run_inspection(struct action *action, int step)
         take_snapshot(action);
         action_call(action, run_read_slots, CANCELS);
         return;
-    case CANCELS: action_call(action, run_nocancel, LOCALES); return;
-    case LOCALES: action_call(action, run_locales, ACCESS); return;
+    case CANCELS: action_call(action, run_nocancel, ACCESS); return;
     case ACCESS: action_call(action, run_access, DONE); return;
     case DONE: action_return(action); return;
     case FAILED:

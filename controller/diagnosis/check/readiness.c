@@ -177,6 +177,27 @@ static bool is_shown_elsewhere(const struct core *core, const struct finding *fi
             core->record.nodes[node].spec.sync && strcmp(finding->code, REASON_LOGIN_REFUSED) != 0);
 }
 
+/* One sound candidate is enough, because a failover prefers it. */
+static void judge_hosts(const struct core *core, struct readiness *readiness)
+{
+    uint32_t node = NO_NODE;
+    for (nodeset left = core_candidates(core); left != 0; left &= left - 1) {
+        node = (uint32_t)__builtin_ctz(left);
+        if (!core_doubts_host(core, node)) {
+            return;
+        }
+    }
+    if (node != NO_NODE && readiness->is_ready) {
+        const char *name = core->record.nodes[node].spec.name;
+        const struct host_fitness *host = &core->fitness[node].host;
+        readiness_set_obstacle(
+            readiness, READINESS_LIMITED,
+            PROBLEM(.code = host->is_pending ? "check_pending" : "host_unfit", .subject = name,
+                    .message = host->is_pending ? PHRASE("the host of %s has yet to be compared", name)
+                                                : PHRASE("no candidate has a sound host: %s", host->fault)));
+    }
+}
+
 static void judge_nodes(const struct readiness_input *input, const struct finding *reported,
                         struct readiness *readiness)
 {
@@ -354,6 +375,7 @@ static void judge_steady_cluster(const struct readiness_input *input, struct rea
     }
     date_warnings(readiness, first, input->nodes.measured_ms);
     first = readiness->n_warnings;
+    judge_hosts(core, readiness);
     judge_hooks(input, readiness);
     date_warnings(readiness, first, input->hooks.measured_ms);
     for (unsigned i = 0; i < input->n_peer_problems; i++) {

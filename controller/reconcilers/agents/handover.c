@@ -105,7 +105,7 @@ static void move_primary(struct contact *contact, const struct core *core)
                        contact->name);
         /* What these would save is lost anyway in the failover that follows a refusal. */
         (void)snprintf(request.skip_hooks, sizeof request.skip_hooks, SKIP_OPEN_TRANSACTIONS "%s",
-                       stop->n_refusals >= REFUSALS_MAX / 2 ? ",slots,archive" : "");
+                       stop->n_refusals >= REFUSALS_MAX / 2 ? ",slots,archive,host" : "");
         ask_for_move(watch, core, &request);
     }
 }

@@ -9,6 +9,7 @@
 #include "base/revoked.h"
 #include "cluster/admission.h"
 #include "cluster/full_disk.h"
+#include "cluster/host_facts.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/engine.h"
 #include "controller/core/status.h"
@@ -19,6 +20,7 @@
 
 enum {
     ASK_IN_RESTORE_MS = 200, /* Each of its steps waits for an agent's report. */
+    ASK_IN_SURVEY_MS = 100,  /* Readers or a command wait for it. */
     RETRY_REJECTED_MS = 10000,
 };
 
@@ -30,7 +32,7 @@ static void hang_up(struct contact *contact)
     fields_release(&agent_status_schema, &contact->status);
     contact->measurement = (struct measurement){0};
     contact->link = NULL;
-    contact->is_asking = contact->has_answered = contact->status.is_full = false;
+    contact->is_asking = contact->has_answered = contact->status.is_full = contact->status.has_host = false;
 }
 
 /* --- Asking */
@@ -59,6 +61,10 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     }
     if (contact->since.full_ms != 0 && contact->status.disk.full_ms < FULL_DISK_WAIT_MS) {
         contact->due_ms = now + FULL_DISK_LOOK_MS;
+    }
+    if (contact->status.has_host && contact->status.port != 0 &&
+        (contact->status.host.digest == 0 || contact->status.host.survey != contact->told_host.survey)) {
+        contact->due_ms = now + ASK_IN_SURVEY_MS;
     }
     contact->is_asking = contact->is_rejected = false;
     contact->has_answered = true;
@@ -100,6 +106,7 @@ static json_t *encode_orders(const struct watch *watch, const struct core *core,
     }
     list_controllers(watch, &orders);
     takeover_tell(watch, core, &orders);
+    orders.host = contact->told_host;
     orders.starts = starts;
     orders.is_wanted = contact->is_wanted;
     if (*contact->stop.answer != '\0') {
@@ -113,12 +120,27 @@ static json_t *encode_orders(const struct watch *watch, const struct core *core,
     return json;
 }
 
+static struct host_orders compose_host_orders(const struct watch *watch, const struct core *core,
+                                              uint32_t node)
+{
+    const json_t *memo = watch->host->memo(watch->host->data, core->cluster, HOSTS_MEMO);
+    const json_t *entry = json_object_get(json_object_get(memo, "nodes"), watch->contacts[node].name);
+    return (struct host_orders){json_count_at(memo, "survey"), json_count_at(entry, "digest"),
+                                *core->fitness[node].host.fault != '\0'};
+}
+
 static void ask(struct watch *watch, const struct core *core, uint32_t node, bool starts)
 {
     struct contact *contact = &watch->contacts[node];
     uint64_t now = uv_now(watch->host->loop);
-    const bool urgent[] = {record_is_unsettled(&core->record), starts, orders_allow_start(core, node),
-                           contact->is_wanted, *contact->stop.answer != '\0'};
+    const struct host_orders host = compose_host_orders(watch, core, node);
+    const bool urgent[] = {record_is_unsettled(&core->record),
+                           starts,
+                           orders_allow_start(core, node),
+                           contact->is_wanted,
+                           *contact->stop.answer != '\0',
+                           host.is_unfit,
+                           host.survey % 2 != 0};
     uint64_t view = (uint64_t)revoked_generation() << 32 | core->record.epoch;
     for (size_t i = 0; i < sizeof urgent / sizeof urgent[0]; i++) {
         view = view << 1 | urgent[i];
@@ -134,6 +156,7 @@ static void ask(struct watch *watch, const struct core *core, uint32_t node, boo
         (now < contact->due_ms && (contact->link == NULL || contact->told_view == view))) {
         return;
     }
+    contact->told_host = host;
     struct error err = {0};
     const struct agent_order order = {.verb = "status",
                                       .cluster = core->cluster,

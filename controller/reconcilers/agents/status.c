@@ -85,6 +85,7 @@ void contact_read_status(struct contact *contact, const json_t *result, uint64_t
     next.certificates = NULL;
     json_incref(next.settings);
     json_incref(next.backup);
+    json_incref(next.host.facts);
     fields_release(&agent_status_schema, &contact->status);
     contact->status = next;
     contact->status_asked_ms = contact->asked_ms;

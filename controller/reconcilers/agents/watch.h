@@ -41,6 +41,7 @@ struct contact {
     bool is_wanted;                      /* An operator has asked for a repair, which ends a planned stop. */
     uint64_t due_ms, asked_ms, heard_ms; /* The last begins with the contact. */
     uint64_t told_view, told_peers;      /* What it has from this link, as fingerprints. */
+    struct host_orders told_host;
     char trouble[sizeof((struct error *)0)->message];
     /* Its last answer, which owns its JSON members. "discarded" is kept from an earlier one; NULL: none had it. */
     struct agent_status status;

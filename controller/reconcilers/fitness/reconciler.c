@@ -263,6 +263,7 @@ static void attend(const struct reconciler_host *host, struct watch *watch, cons
         *rehearsal = (struct rehearsal){0};
     }
     timeouts_tick(&watch->timeouts[node], host->executor, core, node, &status);
+    fitness.host = core->fitness[node].host;
     if (!is_same(&fitness, &core->fitness[node])) {
         host->set_fitness(host->data, core->cluster, node, &fitness);
     }

@@ -66,7 +66,8 @@ static bool is_only_late(const struct core *core, uint32_t slot, const struct no
     return status->late && status->streaming && !status->readable && status->verdict == VERDICT_UP &&
            status->latest->observation.apply_delay_ms == 0 && !node->spec.no_reads && !node->drained &&
            !node->fenced && node->duty == DUTY_NONE && slot != record_restarting(&core->record) &&
-           (core->stopping & NODE_BIT(slot)) == 0 && !core_lacks_data(core, slot);
+           (core->stopping & NODE_BIT(slot)) == 0 && !core_lacks_data(core, slot) &&
+           !core_doubts_host(core, slot);
 }
 
 static void report_node(const struct core *core, uint32_t slot, struct reconciler_report *report)

@@ -243,6 +243,12 @@ void impact_of_capacity(json_t *problems, const char *node, const struct agent_s
     }
 }
 
+void impact_of_host(json_t *problems, const char *node, const char *fault)
+{
+    add(problems, (struct impact){"check", node, .hint = "See docs/os-upgrade.md.", .code = "host_unfit"},
+        "%s", fault);
+}
+
 void impact_unknown(json_t *problems, const char *node, const char *what, const char *why)
 {
     add(problems,

@@ -37,6 +37,7 @@ void impact_of_findings(json_t *problems, const char *cluster, const char *node,
 
 /* @obstacle: what would hold up the freeze of the standby @node. */
 void impact_of_impairment(json_t *problems, const char *node, const char *obstacle);
+void impact_of_host(json_t *problems, const char *node, const char *fault);
 
 /* Of the new primary, by its agent's @status. */
 void impact_of_capacity(json_t *problems, const char *node, const struct agent_status *status);

@@ -91,7 +91,7 @@ static void judge_by_probes(const struct core *core, uint32_t slot, struct verdi
     ret->is_primary = ret->answers && strcmp(role, "primary") == 0 && slot == core->record.primary;
     /* A standby stays readable while it has no primary to stream from. */
     ret->is_standby = ret->answers && strcmp(role, "standby") == 0 && (status.streaming || status.readable) &&
-                      takes_readers(&core->record, slot);
+                      takes_readers(&core->record, slot) && !core_doubts_host(core, slot);
     ret->is_synchronous = status.synchronous;
     ret->lag_is_known = node_lag(core, &status, &ret->lag_bytes);
     if (status.latest != NULL && status.latest->observation.replay_lag_known) {

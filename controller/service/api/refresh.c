@@ -27,6 +27,7 @@ static bool is_awaited(const struct exchange *exchange, uint64_t patience_ms)
             report_init(&report);
             report.since_ms = exchange->since_ms;
             report.patience_ms = patience_ms;
+            report.is_thorough = exchange->route->access == ACCESS_OPERATOR;
             source->report(source->data, cores[i], &report);
             is |= report.is_awaited;
             report_release(&report);

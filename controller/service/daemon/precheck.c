@@ -227,6 +227,10 @@ static void note_findings(struct precheck *precheck, const struct core *core, co
             impact_of_capacity(json_object_get(precheck->answer, "problems"), core->record.nodes[i].spec.name,
                                reconcilers_agent_status(precheck->options.reconcilers, core, i));
         }
+        if (i == target && core->fitness[i].host.fault[0] != '\0') {
+            impact_of_host(json_object_get(precheck->answer, "problems"), core->record.nodes[i].spec.name,
+                           core->fitness[i].host.fault);
+        }
         if (core->fitness[i].is_impaired && core->fitness[i].obstacle[0] != '\0') {
             impact_of_impairment(json_object_get(precheck->answer, "problems"),
                                  core->record.nodes[i].spec.name, core->fitness[i].obstacle);

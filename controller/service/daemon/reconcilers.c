@@ -11,6 +11,7 @@
 #include "controller/reconcilers/backups/reconciler.h"
 #include "controller/reconcilers/drift/reconciler.h"
 #include "controller/reconcilers/fitness/reconciler.h"
+#include "controller/reconcilers/hosts/reconciler.h"
 #include "controller/reconcilers/impostors/reconciler.h"
 #include "controller/reconcilers/passwords/reconciler.h"
 #include "controller/reconcilers/path/reconciler.h"
@@ -23,6 +24,7 @@
 #include "controller/service/daemon/heap.h"
 
 static const struct reconciler *const all[] = {
+    &hosts_reconciler, /* First, so that the others see the verdicts that belong to its memo. */
     &slots_reconciler,  &archive_reconciler, &reads_reconciler,    &restart_reconciler, &agents_reconciler,
     &path_reconciler,   &fitness_reconciler, &settings_reconciler, &drift_reconciler,   &passwords_reconciler,
     &return_reconciler, &backups_reconciler, &impostors_reconciler};
