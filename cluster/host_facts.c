@@ -117,7 +117,7 @@ json_t *host_facts_read(const char *answer, const char *database, const char *fa
         host_facts_merge(facts, json_array_get(list, i));
     }
     if (list == NULL) {
-        (void)json_object_set_new(facts, "unknown database",
+        (void)json_object_set_new(facts, UNREAD_FACT,
                                   json_pack("{s:o*, s:o*}", "database", json_printable(database), "error",
                                             json_printable(failure != NULL ? failure : "invalid answer")));
     }

@@ -182,10 +182,10 @@ void direct_obey(const struct agent_config *config, const struct decision *decis
         direct.sent_ms = 0;
         direct.has_complained &= port_is_closed(&decision->server);
     }
-    /* A former primary may start again at any moment. */
+    /* A former primary, or a standby that has yet to be compared, may start at any moment. */
     if (clock_now_ms() - direct.sent_ms >=
             (rules->action == BARRIER_ADMIT ? LOOK_EVERY_MS : RENEW_EVERY_MS) ||
-        (rules->action == BARRIER_RESET && find_postmaster(config) != direct.order.postmaster)) {
+        (rules->action != BARRIER_ADMIT && find_postmaster(config) != direct.order.postmaster)) {
         send_order(config, &decision->server);
     }
 }

@@ -64,7 +64,7 @@ static bool has_fault(json_t *facts)
     json_t *fact;
     json_object_foreach(facts, key, fact)
     {
-        if (host_fact_is_faulty(fact) && !starts_with(key, "unknown ")) {
+        if (host_fact_is_faulty(fact) && strcmp(key, UNREAD_FACT) != 0) {
             return true;
         }
     }
@@ -204,12 +204,12 @@ static void note_server(const struct postmaster *postmaster)
 {
     const uint64_t server = postmaster == NULL ? 0 : postmaster->started_s << 20 ^ (uint64_t)postmaster->pid;
     char cleared[32];
-    if (server != host.status.server) {
+    if (server != host.status.server || server == 0) {
         host.status.server = server;
         host.status.digest = 0;
         host.wants_all = true;
         host.looked_ms = 0;
-        health_note_host(server != 0 &&
+        health_note_host(server == 0 ||
                          strtoull(file_head(CLEARED_PATH, cleared, sizeof cleared), NULL, 10) != server);
     }
 }

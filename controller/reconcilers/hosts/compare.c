@@ -32,7 +32,7 @@ static const struct kind {
     /* A session whose time zone is missing goes on in another one. */
     {"zone ", "time zone", .code = "time_zone_differs", WRONG_ANSWERS, HARMLESS,
      "Install the same tzdata on all hosts. Old names may need tzdata-legacy."},
-    {"unknown ", "a", .code = "host_not_compared", HARMLESS, HARMLESS,
+    {"unread ", "its", .code = "host_not_compared", HARMLESS, HARMLESS,
      "The agent has to log in to every database as a superuser. Read the node's PostgreSQL log."},
 };
 
@@ -71,7 +71,8 @@ static bool describe(const char *what, const json_t *fact, const json_t *primary
     const char *has = json_text_at(fact, "has"), *name = json_text_at(fact, "database");
     const char *database = *name != '\0' ? PHRASE(" (database %s)", name) : "";
     if (json_object_get(fact, "error") != NULL) {
-        (void)text_format(ret_text, PHRASE_SIZE, "it cannot use %s%s", what, database);
+        (void)text_format(ret_text, PHRASE_SIZE, "it cannot %s %s%s",
+                          starts_with(what, "its ") ? "report" : "use", what, database);
     } else if (host_fact_is_faulty(fact)) {
         (void)text_format(ret_text, PHRASE_SIZE,
                           "%s%s is version %s on its host, but the indexes were built with %s", what,
@@ -108,7 +109,8 @@ struct host_fitness hosts_compare(const struct core *core, const json_t *nodes, 
         }
         const char *error = json_text_at(fact, "error"), *refresh = json_text_at(fact, "refresh");
         const enum harm harm = *error != '\0' ? kind->if_missing : kind->if_different;
-        const bool is_unfit = harm != HARMLESS && !is_primary && !is_shared(core, nodes, key, fact);
+        const bool is_avoidable = harm != HARMLESS && !is_shared(core, nodes, key, fact);
+        const bool is_unfit = is_avoidable && !is_primary;
         const char *message = PHRASE("%s%s%s: %s", is_primary ? "primary " : "", name, harms[harm], why);
         if (is_unfit && (*fitness.fault == '\0' || (harm == WRONG_ANSWERS && !fitness.is_wrong))) {
             (void)text_format(fitness.fault, sizeof fitness.fault, "%s", message);
@@ -122,7 +124,9 @@ struct host_fitness hosts_compare(const struct core *core, const json_t *nodes, 
             PROBLEM(
                 kind->code, name, message,
                 PHRASE("%s%s%s", error, *error != '\0' ? ". " : "",
-                       is_unfit ? "It gets no readers, and is the last choice in a failover." : ""),
+                       is_unfit       ? "It gets no readers, and is the last choice in a failover."
+                       : is_avoidable ? "You can also switch over to a standby that has no such warning."
+                                      : ""),
                 *refresh != '\0' && !is_unfit
                     ? PHRASE("Rebuild the indexes that use it, then run \"%s\" in that database. Until then, "
                              "queries can miss rows and unique indexes can take duplicates." GUIDE,

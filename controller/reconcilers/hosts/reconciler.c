@@ -115,8 +115,8 @@ static json_t *collect_node(struct watch *watch, const struct core *core, uint32
     const bool is_silent = config_has_agents(watch->host->config, core->cluster) &&
                            watch->host->agent_backup(watch->host->data, core, node) == NULL;
     visit->unheard_ms = is_silent && is_up && visit->unheard_ms != 0 ? visit->unheard_ms : core->now_ms;
+    visit->at_ms = is_up ? visit->at_ms : 0;
     if (status.verdict == VERDICT_DOWN || (is_new && told->digest == 0)) {
-        visit->at_ms = 0;
         *ret_surveyed = is_up ? 0 : *ret_surveyed;
         if (is_pending || node == core->record.primary) { /* Its failover must not queue up behind a memo. */
             return NULL;

@@ -9,7 +9,7 @@ from lab.waits import wait_for
 
 def test_the_guide_to_an_upgrade_that_changes_collations(lab):
     site = Installation(lab)
-    if site.version < 15:
+    if int(site.version) < 15:
         pytest.skip("the guide shows the statement of PostgreSQL 15 and later")
     db1, db2, db3 = site.machines
     add_shop(site)
