@@ -1,4 +1,4 @@
-"""Standbys whose hosts lack what the data needs. guides/test_os_upgrade_guide.py has the main scenario."""
+"""Standbys whose hosts lack what the data needs."""
 import threading
 
 import psycopg2
@@ -8,8 +8,6 @@ from lab.collations import NEW_LIBC, ROWS, add_shop, count_found, install_new_li
 from lab.controllers import Controllers
 from lab.installation import Installation
 from lab.waits import wait_for
-
-pytestmark = pytest.mark.on_request
 
 
 def wait_for_problem(asked, name, code, text, timeout=30):
@@ -22,9 +20,7 @@ def is_readable(asked, name):
     return next(node["readable"] for node in asked.status()["nodes"] if node["name"] == name)
 
 
-@pytest.mark.versions
-def test_an_upgraded_host_gets_no_reader_and_is_the_last_choice(lab):
-    site = Installation(lab)
+def upgrade_db2_and_fail_over(site):
     db1, db2, db3 = site.machines
     add_shop(site)
     db1.run("pgregent check")
@@ -54,9 +50,20 @@ def test_an_upgraded_host_gets_no_reader_and_is_the_last_choice(lab):
 
     with site.without_power(db1):
         assert wait_for(lambda: {db3.status()["primary"]} - {"db1", None}, "a failover", every=0.5) == {"db3"}
-    site.wait_healthy(can_fail_over=True)
-    assert count_found(site) == ROWS
+        assert wait_for(lambda: count_found(site), "db3 answers") == ROWS
 
+
+def test_an_upgraded_host_gets_no_reader_and_is_not_promoted(lab):
+    upgrade_db2_and_fail_over(Installation(lab))
+
+
+@pytest.mark.on_request
+@pytest.mark.versions
+def test_an_upgraded_host_is_promoted_if_no_other_is_left(lab):
+    site = Installation(lab)
+    _, db2, db3 = site.machines
+    upgrade_db2_and_fail_over(site)
+    site.wait_healthy(can_fail_over=True)
     db3.run("pgregent node drain db1")
     wait_for(lambda: db3.status()["failover_ready"]["state"] == "limited", "it is not a plain yes", every=0.3)
     with site.rebooting(db3):
@@ -68,6 +75,7 @@ def test_an_upgraded_host_gets_no_reader_and_is_the_last_choice(lab):
     wait_for_problem(db2, "db3", "collation_differs", "en_US.utf8")
 
 
+@pytest.mark.on_request
 @pytest.mark.versions
 def test_each_kind_of_need_is_found_in_any_database(lab):
     site = Installation(lab)
@@ -129,6 +137,7 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
     assert not is_readable(db1, "db3")
 
 
+@pytest.mark.on_request
 def test_without_agents_the_leader_asks(lab, servers):
     pg1, pg2, pg3 = servers
     group = Controllers(lab)

@@ -226,6 +226,39 @@ static void test_data_that_every_node_lacks_bars_no_failover(void **state)
     assert_int_not_equal(w->core.record.primary, PG1);
 }
 
+static const struct fitness wrong = {.host = {.is_wrong = true, .fault = "it sorts differently"}};
+
+static void test_standby_gets_no_readers_until_its_host_is_known_to_be_sound(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    judge(w, NODE_BIT(PG2), &(struct fitness){.host.is_pending = true});
+    expect_readable(w, NODE_BIT(PG3));
+    judge(w, NODE_BIT(PG2), &wrong);
+    expect_readable(w, NODE_BIT(PG3));
+    expect_listed(w, BOTH);
+    judge(w, NODE_BIT(PG2), &sound);
+    expect_readable(w, BOTH);
+}
+
+static void test_wrong_answers_are_the_last_choice(void **state)
+{
+    (void)state;
+    const struct fitness *others[] = {&sound, &unfit, &(struct fitness){.host.fault = "it lacks a library"},
+                                      &wrong};
+    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+        const uint32_t expected = others[i] == &wrong ? PG2 : PG3;
+        struct world *w = new_world();
+        w->core.record.nodes[PG2].spec.promote = PROMOTE_PREFER;
+        judge(w, NODE_BIT(PG2), &wrong);
+        judge(w, NODE_BIT(PG3), others[i]);
+        assert_int_equal(core_switchover_candidate(&w->core, 0), expected);
+        w->servers[PG1].alive = false;
+        pass(w, 3000);
+        assert_int_equal(w->core.record.primary, expected);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +276,8 @@ int main(void)
         cmocka_unit_test(test_standby_that_lacks_data_is_not_listed_read_or_promoted),
         cmocka_unit_test(test_standby_that_lacks_what_the_primary_lacks_yields_to_a_sound_one),
         cmocka_unit_test(test_data_that_every_node_lacks_bars_no_failover),
+        cmocka_unit_test(test_standby_gets_no_readers_until_its_host_is_known_to_be_sound),
+        cmocka_unit_test(test_wrong_answers_are_the_last_choice),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,6 +7,7 @@ from lab.installation import Installation
 from lab.waits import wait_for
 
 
+@pytest.mark.on_request
 def test_the_guide_to_an_upgrade_that_changes_collations(lab):
     site = Installation(lab)
     if int(site.version) < 15:

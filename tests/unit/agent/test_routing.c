@@ -175,6 +175,9 @@ static void test_a_standby_is_judged_by_what_its_primary_last_said(void **state)
     EXPECT("/replica", 503);
     EXPECT("/read-only", 503);
     routing.lacks_data = false;
+    routing.is_host_unfit = true;
+    EXPECT("/replica", 503);
+    routing.is_host_unfit = false;
     controller_says("{'settled': true, 'primary': 'pg3', 'epoch': 7, 'no_reads': true}");
     EXPECT("/replica", 503);
 }
