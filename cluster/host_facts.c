@@ -11,7 +11,7 @@ enum { FACTS_MAX = 150, FAULTY_FACTS_MAX = 200 }; /* They have to fit into one m
  * rest of its name. An ordinary role can set local_preload_libraries, so only $libdir/plugins is loaded for that. */
 // clang-format off
 const char host_facts_sql[] =
-    "SET client_min_messages = error; SET synchronous_commit = local; SET default_transaction_read_only = off;"
+    "SET client_min_messages = error; SET synchronous_commit = local;"
     " SET lock_timeout = 2000; SET jit = off;"
     " DO $do$DECLARE need record; has text; suffix text; error text; facts jsonb := '[]';"
     " scope text := current_setting('pgregent.survey');"
@@ -78,7 +78,8 @@ const char host_facts_sql[] =
     "  BEGIN EXECUTE need.probe INTO has, suffix;"
     "  EXCEPTION WHEN transaction_rollback OR insufficient_resources OR lock_not_available THEN RAISE; WHEN OTHERS THEN"
     "   CONTINUE WHEN SQLSTATE = '42501' AND current_setting('is_superuser') = 'off'; error := left(SQLERRM, 200); END;"
-    "  IF need.refresh ~ ' RESET ' AND is_old AND need.wants IS NULL AND scope ~ 'record' AND NOT pg_is_in_recovery() THEN"
+    "  IF need.refresh ~ ' RESET ' AND is_old AND need.wants IS NULL AND scope ~ 'record'"
+    "  AND current_setting('transaction_read_only') = 'off' THEN"
     "   EXECUTE format('ALTER DATABASE %I SET pgregent.collation_version = %L', current_database(), has);"
     "   need.wants := has; END IF;"
     "  facts := facts || jsonb_build_object(left(concat_ws(' ', need.kind, need.name, 'of version ' || suffix), 150),"

@@ -17,7 +17,7 @@
  * The agents visit all databases again when "survey" changes. */
 #define HOSTS_MEMO "hosts"
 
-#define UNREAD_FACT "unread needs" /* Of a database that could not be visited. */
+#define UNREAD_FACT "unread query" /* For a database that could not be visited. */
 
 /* Put one of these before host_facts_sql. With "shared" it adds the needs that all databases share. With "record", a
  * primary before PostgreSQL 15 records the version of the database's collation if there is none yet. */

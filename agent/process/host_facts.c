@@ -20,7 +20,7 @@ enum {
     LOOK_EVERY_MS = 4000,
     REVISIT_MS = 12000,    /* For a database that keeps changing, or that could not be visited. */
     STATISTICS_MS = 15000, /* A session reports its writes within this time. */
-    REPLAY_MS = 3000,      /* How long a survey waits for the WAL that has caused it. */
+    REPLAY_MS = 1500,      /* How long a survey waits for the WAL that has caused it. */
 };
 
 /* The name of each database, and a mark that changes with its rows or settings. The first stands for shared catalogs. */
@@ -96,30 +96,32 @@ static void finish(void)
 
 static void visit_next(void);
 
-/* What was known stands. A session is ended now and then, so one failure is no news, except after a start. Nor is a
- * database that is gone, or whose locale is missing. */
-static json_t *read_failure(const char *key, const char *name, const struct error *err)
+/* What was known stands. A session is ended now and then, so one failure is no news, except after a start. */
+static json_t *read_failure(const json_t *known, const char *name, const struct error *err)
 {
-    const json_t *known = json_object_get(host.databases, key);
-    const bool is_explained =
-        *key != '\0' && (strcmp(err->sqlstate, "3D000") == 0 || strcmp(err->sqlstate, "22023") == 0);
-    const bool is_repeated = known != NULL && (*key == '\0' || json_text_is(known, "seen", FAILED));
-    const bool is_news = !is_explained && (is_repeated || host.status.digest == 0);
+    const bool is_news = host.status.digest == 0 || json_text_is(known, "seen", FAILED);
     json_t *facts = host_facts_read(is_news ? NULL : "[]", name, err->message);
     host_facts_merge(facts, json_object_get(known, "facts"));
-    host.is_behind |= !is_explained;
-    return facts;
+    host.is_behind = true;
+    return json_pack("{s:o, s:s}", "facts", facts, "seen", FAILED);
 }
 
 static void on_visited(const PGresult *result, const struct error *err)
 {
     json_t *database = json_object_get(host.databases, host.database);
-    (void)json_object_set_new(database, "facts",
-                              err == NULL ? host_facts_read(PQgetvalue(result, 0, 0), host.database, NULL)
-                                          : read_failure(host.database, host.database, err));
+    if (err != NULL && err->code == ERR_NOT_LISTENING) {
+        finish();
+        return;
+    }
+    /* A database that is gone, or whose locale is missing, needs no more words. */
+    if (err != NULL && strcmp(err->sqlstate, "3D000") != 0 && strcmp(err->sqlstate, "22023") != 0) {
+        (void)json_object_update_new(database, read_failure(database, host.database, err));
+    } else {
+        const char *answer = err == NULL ? PQgetvalue(result, 0, 0) : "[]";
+        (void)json_object_set_new(database, "facts", host_facts_read(answer, host.database, NULL));
+        (void)json_object_set(database, "seen", json_object_get(database, "mark"));
+    }
     (void)json_object_set_new(database, "at_ms", json_integer((json_int_t)clock_now_ms()));
-    (void)json_object_set_new(database, "seen",
-                              json_string(err == NULL ? json_text_at(database, "mark") : FAILED));
     (void)json_object_del(database, "due");
     visit_next();
 }
@@ -154,7 +156,7 @@ static void on_listed(const PGresult *result, const struct error *err)
     if (err != NULL) {
         (void)json_object_update(databases, host.databases);
         (void)json_object_set_new(databases, "",
-                                  json_pack("{s:o}", "facts", read_failure("", "postgres", err)));
+                                  read_failure(json_object_get(databases, ""), "postgres", err));
     }
     for (int row = 0; err == NULL && row < PQntuples(result); row++) {
         const char *name = PQgetvalue(result, row, 0), *mark = PQgetvalue(result, row, 1);
@@ -219,9 +221,11 @@ static void look(void)
     const struct sample *local = &health_routing()->local;
     const uint64_t now = clock_now_ms();
     const bool is_due = now >= host.looked_ms + LOOK_EVERY_MS;
-    const bool is_asked =
-        host.orders.survey != host.round_survey &&
-        (!local->is_standby || local->lsn >= host.asked_lsn || now >= host.asked_ms + REPLAY_MS);
+    const bool has_replayed = !local->is_standby || local->lsn >= host.asked_lsn;
+    /* A standby that lags answers at once, and again when it has caught up. */
+    const bool is_asked = host.orders.survey != host.round_survey
+                              ? has_replayed || now >= host.asked_ms + REPLAY_MS
+                              : has_replayed && host.asked_lsn != 0;
     host.written_ms =
         local->is_running && !local->is_standby && local->lsn != host.lsn ? now : host.written_ms;
     host.lsn = local->lsn;
@@ -230,6 +234,7 @@ static void look(void)
     }
     const uint64_t packages = *host.libraries != '\0' ? mark_packages() : 0;
     host.wants_all |= is_asked || (host.packages != 0 && packages != host.packages);
+    host.asked_lsn = has_replayed ? 0 : host.asked_lsn;
     host.packages = packages;
     host.looked_ms = now;
     if (host.wants_all || host.is_behind || now < host.written_ms + STATISTICS_MS ||

@@ -87,7 +87,8 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
         machine.run(f"cp -a {shared} /var/lib/shared; mount --bind /var/lib/shared {shared};"
                     f" echo 'big large' >{shared}/tsearch_data/words.syn")
     db1.sql("""CREATE EXTENSION pg_trgm; CREATE EXTENSION citext;
-               CREATE COLLATION german (provider = icu, locale = 'de'); CREATE COLLATION english (locale = 'en_US.utf8');
+               CREATE COLLATION german (provider = icu, locale = 'de');
+               CREATE COLLATION english (locale = 'en_US.utf8');
                CREATE TABLE words (a text COLLATE english, b text, c text COLLATE "POSIX" UNIQUE);
                CREATE INDEX ON words (b COLLATE german);
                CREATE TEXT SEARCH DICTIONARY words (TEMPLATE = synonym, SYNONYMS = words);
@@ -128,8 +129,15 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
     db1.sql("UPDATE pg_collation SET collversion = '1' WHERE collname = 'german'", dbname="app")
     site.wait_caught_up()
     db1.run("pgregent check", expect=None)
-    assert "ALTER COLLATION public.german REFRESH" in wait_for_problem(db1, "db1", "collation_differs", "german")["hint"]
+    hint = wait_for_problem(db1, "db1", "collation_differs", "german")["hint"]
+    assert "ALTER COLLATION public.german REFRESH" in hint
     assert is_readable(db1, "db3") and db1.status()["failover_ready"]["ready"]  # All nodes share it.
+    db3.sql("SELECT pg_wal_replay_pause()")
+    db1.sql(hint.split('"')[1], dbname="app")
+    db1.run("pgregent check", expect=None)
+    assert problems_of(db1, "db3") and not problems_of(db1, "db1")
+    db3.sql("SELECT pg_wal_replay_resume()")
+    wait_for(lambda: not problems_of(db1, "db3"), "the warning ends with the replay of the fix", 10, every=0.3)
 
     install_new_libc(db3, NEW_LIBC.replace("gnu_get_libc_version", "unused"))  # The same version, in another order.
     db3.run(f"systemctl restart {db3.unit}")

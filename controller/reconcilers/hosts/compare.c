@@ -32,7 +32,7 @@ static const struct kind {
     /* A session whose time zone is missing goes on in another one. */
     {"zone ", "time zone", .code = "time_zone_differs", WRONG_ANSWERS, HARMLESS,
      "Install the same tzdata on all hosts. Old names may need tzdata-legacy."},
-    {"unread ", "its", .code = "host_not_compared", HARMLESS, HARMLESS,
+    {"unread ", "the agent's", .code = "host_not_compared", HARMLESS, HARMLESS,
      "The agent has to log in to every database as a superuser. Read the node's PostgreSQL log."},
 };
 
@@ -71,8 +71,7 @@ static bool describe(const char *what, const json_t *fact, const json_t *primary
     const char *has = json_text_at(fact, "has"), *name = json_text_at(fact, "database");
     const char *database = *name != '\0' ? PHRASE(" (database %s)", name) : "";
     if (json_object_get(fact, "error") != NULL) {
-        (void)text_format(ret_text, PHRASE_SIZE, "it cannot %s %s%s",
-                          starts_with(what, "its ") ? "report" : "use", what, database);
+        (void)text_format(ret_text, PHRASE_SIZE, "it cannot use %s%s", what, database);
     } else if (host_fact_is_faulty(fact)) {
         (void)text_format(ret_text, PHRASE_SIZE,
                           "%s%s is version %s on its host, but the indexes were built with %s", what,
