@@ -28,6 +28,9 @@ const struct decision *ports_decide(void)
 
 static void on_tick(uv_timer_t *timer)
 {
+    if (health_routing()->is_host_unfit) { /* Readers wait for it after a start. */
+        host_facts_tick(ports.agent);
+    }
     const struct decision *decision = ports_decide();
     (void)uv_timer_start(timer, on_tick, ports.facts.vip.is_configured ? DECIDE_FOR_VIP_MS : DECIDE_EVERY_MS,
                          0);
