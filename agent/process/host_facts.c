@@ -50,6 +50,22 @@ static struct {
 /* Lets an agent that restarts know that the running server may have readers. */
 #define CLEARED_PATH TEXT("%s/compared", host.config->run_dir)
 
+/* The last facts. After a start, readers wait only for the databases that those name, since the others need no more. */
+#define SAVED_PATH TEXT("%s/host_facts.json", host.config->state_dir)
+
+static bool names_database(json_t *facts, const char *name)
+{
+    const char *key;
+    json_t *fact;
+    json_object_foreach(facts, key, fact)
+    {
+        if (json_text_is(fact, "database", name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void withhold_readers(bool withholds)
 {
     if (withholds != health_routing()->is_host_unfit) {
@@ -80,6 +96,9 @@ static void finish(void)
     json_object_foreach(host.databases, name, database)
     {
         host_facts_merge(facts, json_object_get(database, "facts"));
+    }
+    if (!json_equal(facts, host.status.facts) && json_object_get(facts, UNREAD_FACT) == NULL) {
+        (void)json_dump_file(facts, SAVED_PATH, JSON_COMPACT);
     }
     json_decref(host.status.facts);
     host.status.facts = facts;
@@ -152,6 +171,7 @@ static void on_listed(const PGresult *result, const struct error *err)
 {
     const uint64_t now = clock_now_ms();
     json_t *databases = json_object(), *oldest = NULL;
+    json_t *saved = host.status.digest == 0 ? json_load_file(SAVED_PATH, 0, NULL) : NULL;
     host.is_behind = false;
     if (err != NULL) {
         (void)json_object_update(databases, host.databases);
@@ -160,6 +180,11 @@ static void on_listed(const PGresult *result, const struct error *err)
     }
     for (int row = 0; err == NULL && row < PQntuples(result); row++) {
         const char *name = PQgetvalue(result, row, 0), *mark = PQgetvalue(result, row, 1);
+        if (saved != NULL && row > 0 && !names_database(saved, name)) { /* It is new to the next round. */
+            host.is_behind = true;
+            host.looked_ms = 0;
+            continue;
+        }
         json_t *known = json_object_get(host.databases, name),
                *it = known != NULL ? json_incref(known) : json_object();
         const bool has_changed = !json_text_is(it, "seen", mark);
@@ -181,6 +206,7 @@ static void on_listed(const PGresult *result, const struct error *err)
         (void)json_object_set_new(oldest, "due", json_true());
     }
     host.wants_all &= err != NULL;
+    json_decref(saved);
     json_decref(host.databases);
     host.databases = databases;
     visit_next();
