@@ -32,11 +32,17 @@ def wait_error(site, machine, words):
 
 
 def fill(site, machine):
-    """From its own host, which is never refused."""
+    """From its own host, which is never refused. A short session of the agent may give up its place afterwards."""
     sessions = []
-    with machine.host.network(), pytest.raises(psycopg2.OperationalError, match="slots|too many"):
-        while True:
-            sessions.append(psycopg2.connect(f"{with_hosts(site.dsn, [machine])} target_session_attrs=any"))
+
+    def was_full():
+        before = len(sessions)
+        with machine.host.network(), pytest.raises(psycopg2.OperationalError, match="slots|too many"):
+            while True:
+                sessions.append(psycopg2.connect(f"{with_hosts(site.dsn, [machine])} target_session_attrs=any"))
+        return len(sessions) == before
+
+    wait_for(was_full, f"{machine.name} stays full", every=1)
     return sessions
 
 
