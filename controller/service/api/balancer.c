@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/units.h"
+#include "controller/core/status.h"
 #include "controller/service/api/internal.h"
 
 void check_live(struct exchange *exchange)
