@@ -14,7 +14,9 @@ from lab.waits import NotYet, wait_for
 
 LASTS_S = LIMIT_S + 3  # So that a verdict which stays wrong for as long as the cause does is found.
 PARTS = 6
-FOLLOWED_HINTS = ("pgregent failover ", "pgregent controller remove ", "pgregent node remove ")  # By the last test.
+# By the last test here. test_progress.py cancels a switchover that waits for its checkpoint.
+FOLLOWED_HINTS = ("pgregent failover ", "pgregent controller remove ", "pgregent node remove ",
+                  "pgregent switchover main --cancel")
 
 
 def part_of(events, part):

@@ -181,8 +181,8 @@ json_t *show_poolers(const struct api_source *source, const struct core *core);
 json_t *member_name(const struct api_source *source, uint32_t id);
 json_t *show_controllers(const struct api_source *source, const struct raftlog_status *raft);
 
-/* refresh.c: has the measurements of the exchange's cluster, or of all, repeated if they are older than @age_ms. Calls @done
- * once, within @patience_ms. The cluster may be gone by then. */
+/* refresh.c: has the measurements of the exchange's cluster, or of all, repeated if they are older than @age_ms.
+ * Calls @done once, within @patience_ms. The cluster may be gone by then. */
 void refresh_then(struct exchange *exchange, uint64_t age_ms, uint64_t patience_ms,
                   void (*done)(struct exchange *exchange));
 
