@@ -63,7 +63,9 @@ export function condition(cluster) {
     return { tone: "error", text: "Needs attention" };
   }
   /** @type {Record<string, string>} */
-  const phases = { paused: "Paused", degraded: "Degraded", ...(failover === "no" && { "not-ready": "Cannot fail over" }) };
+  const phases = {
+    paused: "Paused", degraded: "Degraded", ...(failover === "no" && { "not-ready": "Cannot fail over" }),
+  };
   if (cluster.phase in phases) {
     return { tone: "warning", text: phases[cluster.phase] };
   }

@@ -4,7 +4,7 @@
         endure(site, oracle.timed(event), machine)
         assert oracle.faults() == []
 
-The truth comes from four clients, which keep their connections or log in each time, on both routes, and from an Observer.
+The truth comes from an Observer, and from a client on each route that keeps its connection and one that does not.
 Hints that name a command which only looks are tried as they appear. The others are collected in `changing_hints`.
 """
 import contextlib
