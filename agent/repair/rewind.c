@@ -621,7 +621,7 @@ static void prepare(struct rejoin *rejoin)
         (rejoin->timeline = wal_newest_timeline(&rejoin->supply.wal)) == 0) {
         job_try_later(job, PROBLEM(.code = "wal_unreadable",
                                    .message = TEXT("cannot read pg_control or the WAL in %s", job->data),
-                                   .hint = "Check its disks, or run \"pgregent node reclone\"."));
+                                   .hint = "Check its disks, or run \"pgregent node reclone NODE\"."));
     }
     /* A standby would wait for ever for the end of that backup. Without the label, a restored copy would be corrupt. */
     if (backup_label_is_of_primary(job->data)) {

@@ -45,7 +45,7 @@ static void require_dropped(struct job *job, struct primary *primary, const char
             job_try_later(job, PROBLEM(.code = "disk_not_mounted",
                                        .message = TEXT("tablespace \"%s\" is not in %s",
                                                        PQgetvalue(rows, i, TABLESPACE_NAME), place),
-                                       .hint = "Mount its disk, or run \"pgregent node reclone\"."));
+                                       .hint = "Mount its disk, or run \"pgregent node reclone NODE\"."));
         }
     }
     PQclear(rows);

@@ -92,7 +92,7 @@ void node_locate(struct job *job)
                           PROBLEM(.code = REASON_DATA_MISSING,
                                   .message = TEXT("there is no PostgreSQL data directory at %s", job->data),
                                   .hint = PHRASE("Check that its disk is mounted%s.",
-                                                 is_empty ? ", or run \"pgregent node reclone\"" : "")));
+                                                 is_empty ? ", or run \"pgregent node reclone NODE\"" : "")));
         }
     }
 }

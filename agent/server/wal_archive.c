@@ -203,10 +203,10 @@ enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const 
 
 static _Noreturn void fail_to_read(struct job *job, const char *error)
 {
-    job_try_later(job,
-                  PROBLEM(.code = REASON_ARCHIVE_UNREADABLE,
-                          .message = PHRASE("cannot read the WAL archive: %s", error),
-                          .hint = "Check the archive. To do without it, run \"pgregent node reclone\"."));
+    job_try_later(
+        job, PROBLEM(.code = REASON_ARCHIVE_UNREADABLE,
+                     .message = PHRASE("cannot read the WAL archive: %s", error),
+                     .hint = "Check the archive. To do without it, run \"pgregent node reclone NODE\"."));
 }
 
 bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path)

@@ -244,7 +244,7 @@ static int try_change(struct cli *cli, const struct spec_change *change, const c
             PROBLEM(.code = "controller_too_old",
                     .message =
                         "the controllers run an older release, which cannot detect a concurrent change",
-                    .hint = "Upgrade them, or edit the specification and run \"pgregent apply\"."));
+                    .hint = "Upgrade them, or edit the specification and run \"pgregent apply -f FILE\"."));
     } else {
         *ret_spec = edit(cli, spec_without_settings(text_of(current, "specification")), change);
     }

@@ -392,7 +392,7 @@ bool request_is_acceptable(struct core *core, struct commands *out, const struct
     struct kept_problem why;
     if (core->record.released) {
         return refuse(out, request, .code = "release_running", .message = "the cluster is being released",
-                      .hint = "Run \"pgregent apply\" once it has left \"pgregent status\".");
+                      .hint = "Run \"pgregent apply -f FILE\" once it has left \"pgregent status\".");
     }
     if (!core->record.adopted && request->kind != REQUEST_APPLY && request->kind != REQUEST_FORGET) {
         return refuse(out, request, .code = "not_adopted", .message = "the cluster is not adopted yet",

@@ -66,8 +66,8 @@ static const char *advise_on_shortage(const struct core *core)
                    : "Restore a standby, or commits go on with fewer after durability.degrade_after.";
     }
     return settings->commit_site == COMMIT_SITE_OTHER
-               ? "Restore a standby, or set durability.on_shortage to degrade and run \"pgregent apply\"."
-               : "Restore a standby, or lower durability.acks and run \"pgregent apply\".";
+               ? "Restore a standby, or set durability.on_shortage to degrade and run \"pgregent apply -f FILE\"."
+               : "Restore a standby, or lower durability.acks and run \"pgregent apply -f FILE\".";
 }
 
 bool shortfall_explain_shortage(struct core *core, nodeset eligible)

@@ -114,11 +114,12 @@ static void report_shortage(struct report *report, const char *primary, const st
         PROBLEM(.code = REASON_COMMITS_WAITING, .subject = primary,
                 .message = PHRASE("%s has too few synchronous standbys%s to commit", primary, where),
                 .detail = detail,
-                .hint = report->input->raft->leader_id == 0
-                            ? "Bring a standby back. If none can return, see docs/without-pgregent.md."
-                        : where[0] != '\0'
-                            ? "Bring one back, or set durability.site to any and run \"pgregent apply\"."
-                            : "Bring a standby back, or lower durability.acks and run \"pgregent apply\"."));
+                .hint =
+                    report->input->raft->leader_id == 0
+                        ? "Bring a standby back. If none can return, see docs/without-pgregent.md."
+                    : where[0] != '\0'
+                        ? "Bring one back, or set durability.site to any and run \"pgregent apply -f FILE\"."
+                        : "Bring a standby back, or lower durability.acks and run \"pgregent apply -f FILE\"."));
 }
 
 static void report_degraded(struct report *report, const char *primary, const struct rule *rule)

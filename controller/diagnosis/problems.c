@@ -104,7 +104,7 @@ static void report_cluster(struct report *report)
                     .hint =
                         is_alone
                             ? "Run \"pgregent join\" on another host, or add a standby to the specification."
-                            : "Correct the specification and run \"pgregent apply\" again."));
+                            : "Correct the specification and run \"pgregent apply -f FILE\" again."));
         list_as_warning(report);
     }
     report_readiness(report);

@@ -66,7 +66,7 @@ static void blame_standbys(const struct record *record, const struct site *site,
                                       site->name),
                     .detail = PHRASE("The synchronous set includes %s.", nodes_format(record, beside, names)),
                     .hint = record->settings.commit_site == COMMIT_SITE_ANY
-                                ? "Set durability.site to other, and run \"pgregent apply\"."
+                                ? "Set durability.site to other, and run \"pgregent apply -f FILE\"."
                                 : "Bring back a standby in another site."));
     } else if (strcmp(why->code, REASON_NO_CANDIDATE) == 0) {
         problem_keep(why, PROBLEM(.code = REASON_NO_CANDIDATE,

@@ -5,6 +5,7 @@ import time
 
 import psycopg2
 import pytest
+import yaml
 
 from lab.heavy import HEAVY_EVENTS, HeavyInstallation
 from lab.installation import Installation, ask
@@ -16,7 +17,7 @@ LASTS_S = LIMIT_S + 3  # So that a verdict which stays wrong for as long as the 
 PARTS = 6
 # By the last test here. test_progress.py cancels a switchover that waits for its checkpoint.
 FOLLOWED_HINTS = ("pgregent failover ", "pgregent controller remove ", "pgregent node remove ",
-                  "pgregent switchover main --cancel")
+                  "pgregent apply -f FILE", "pgregent switchover main --cancel")
 
 
 def part_of(events, part):
@@ -168,6 +169,16 @@ def test_commands_that_hints_name_are_accepted(lab):
         db1.run(f"pgregent {cause}")
         follow_hint(db1, code, verb)
         wait_clean(db1)
+
+    usual = yaml.safe_load(db1.run("pgregent spec | tee usual"))
+    db1.run("cat >FILE; pgregent apply -f FILE", yaml.safe_dump(usual | {"durability": {"on_shortage": "block"}}))
+    with site.stopped(db2), site.stopped(db3):
+        db1.run("cat >FILE", yaml.safe_dump(usual | {"durability": {"on_shortage": "block", "acks": 0}}))
+        follow_hint(db1, "commits_waiting", "apply")
+        ask(site.application, site.dsn, "INSERT INTO ledger VALUES (0)")
+    site.wait_healthy()
+    db1.run("pgregent apply -f usual")
+    wait_clean(db1)
 
     with site.without_processes(db1):
         follow_hint(db2, "node_stalled", "failover")

@@ -47,8 +47,9 @@ enum return_state return_judge(const struct core *core, const struct return_past
     }
     const uint32_t node = find_promotable(core);
     if (node == NO_NODE) {
-        (void)because(ret_why, .message = "no node there may be promoted",
-                      .hint = "Add one, or correct switchover.preferred_site, and run \"pgregent apply\".");
+        (void)because(
+            ret_why, .message = "no node there may be promoted",
+            .hint = "Add one, or correct switchover.preferred_site, and run \"pgregent apply -f FILE\".");
         return RETURN_IMPOSSIBLE;
     }
     const char *command = PHRASE("\"pgregent switchover %s --to %s\"", core->cluster, name_of(core, node));

@@ -105,7 +105,8 @@ static void add_silent(struct preflight *it, const char *controller)
 /* From the probes: a query of the check's own would hang with the disk. No error, so that `apply` can remove the node. */
 static void add_missing_data(struct preflight *it)
 {
-    const char *cluster = json_string_value(json_object_get(json_object_get(it->spec, "settings"), "cluster"));
+    const char *cluster =
+        json_string_value(json_object_get(json_object_get(it->spec, "settings"), "cluster"));
     const struct core *core = cluster != NULL ? clusters_find(it->preflights->clusters, cluster) : NULL;
     for (uint32_t i = 0; core != NULL && i < NODES_MAX; i++) {
         struct node_status status;
@@ -114,7 +115,8 @@ static void add_missing_data(struct preflight *it)
             struct finding *finding = &it->findings[it->n_findings++];
             *finding = (struct finding){
                 .level = FINDING_WARNING,
-                .mend = "Check its mounts and disks. If data is lost there, run \"pgregent node reclone\".",
+                .mend =
+                    "Check its mounts and disks. If data is lost there, run \"pgregent node reclone NODE\".",
                 .code = REASON_DATA_MISSING};
             (void)memcpy(finding->subject, core->record.nodes[i].spec.name, sizeof finding->node);
             (void)memcpy(finding->node, core->record.nodes[i].spec.name, sizeof finding->node);
