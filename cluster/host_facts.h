@@ -15,7 +15,7 @@
 
 /* The leader's copy: {"survey": 3, "nodes": {"db2": {"server": 17…, "digest": 42…, "pending": true, "facts": {…}}}}.
  * The agents visit all databases again when "survey" changes. */
-#define HOSTS_MEMO "hosts"
+#define HOSTS_MEMO "host_facts"
 
 #define UNREAD_FACT "unread query" /* For a database that could not be visited. */
 
