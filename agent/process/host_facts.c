@@ -1,7 +1,7 @@
 /* Collects the facts of cluster/host_facts.h, which takes a visit to each database.
  *
  * All are visited when the server starts, when a package changes its directories, and when the leader asks. Otherwise
- * only a primary that writes WAL looks, at one changed database at a time. If its facts change, the leader asks all. */
+ * only a primary that writes WAL looks, at a few changed databases at a time. If its facts change, the leader asks all. */
 #include "cluster/host_facts.h"
 
 #include <inttypes.h>
@@ -18,6 +18,7 @@
 enum {
     TIMEOUT_MS = 10000,
     LOOK_EVERY_MS = 4000,
+    VISITS_PER_LOOK = 6,
     REVISIT_MS = 12000,    /* For a database that keeps changing, or that could not be visited. */
     STATISTICS_MS = 15000, /* A session reports its writes within this time. */
     REPLAY_MS = 1500,      /* How long a survey waits for the WAL that has caused it. */
@@ -167,10 +168,26 @@ static void visit_next(void)
     finish();
 }
 
+/* Among those that are not due yet. NULL: none has waited for its next visit. */
+static json_t *find_oldest_changed(json_t *databases)
+{
+    const char *name;
+    json_t *it, *oldest = NULL;
+    json_object_foreach(databases, name, it)
+    {
+        const uint64_t at_ms = json_count_at(it, "at_ms");
+        if (json_object_get(it, "due") == NULL && !json_text_is(it, "seen", json_text_at(it, "mark")) &&
+            clock_now_ms() - at_ms >= REVISIT_MS &&
+            (oldest == NULL || at_ms < json_count_at(oldest, "at_ms"))) {
+            oldest = it;
+        }
+    }
+    return oldest;
+}
+
 static void on_listed(const PGresult *result, const struct error *err)
 {
-    const uint64_t now = clock_now_ms();
-    json_t *databases = json_object(), *oldest = NULL;
+    json_t *databases = json_object();
     json_t *saved = host.status.digest == 0 ? json_load_file(SAVED_PATH, 0, NULL) : NULL;
     host.is_behind = false;
     if (err != NULL) {
@@ -195,15 +212,13 @@ static void on_listed(const PGresult *result, const struct error *err)
             (void)json_object_set_new(it, "due", json_true());
         } else if (has_changed) {
             host.is_behind = true;
-            oldest =
-                oldest == NULL || json_count_at(it, "at_ms") < json_count_at(oldest, "at_ms") ? it : oldest;
         }
         (void)json_object_set_new_nocheck(databases, name, it);
         (void)text_format(host.libraries, PATH_MAX, "%s", PQgetvalue(result, row, 2));
         (void)text_format(host.shared, PATH_MAX, "%s", PQgetvalue(result, row, 3));
     }
-    if (oldest != NULL && now - json_count_at(oldest, "at_ms") >= REVISIT_MS) {
-        (void)json_object_set_new(oldest, "due", json_true());
+    for (unsigned n = 0; err == NULL && n < VISITS_PER_LOOK; n++) {
+        (void)json_object_set_new(find_oldest_changed(databases), "due", json_true());
     }
     host.wants_all &= err != NULL;
     json_decref(saved);

@@ -18,7 +18,7 @@ static const struct kind {
     const char *hint;
 } kinds[] = {
     {"collation ", "collation", .code = "collation_differs", ERRORS, WRONG_ANSWERS,
-     "Finish the upgrade of the hosts, or give this one its former C library and ICU." GUIDE},
+     "Finish the upgrade of all hosts, or give this one the C library and ICU that built the indexes." GUIDE},
     {"order ", "the sort order of", .code = "collation_differs", ERRORS, WRONG_ANSWERS,
      "Give the host the same locales as the primary's, and restart PostgreSQL." GUIDE},
     {"locale ", "locale", .code = "locale_missing", ERRORS, HARMLESS,
