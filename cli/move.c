@@ -6,6 +6,7 @@
 
 #include "cli/drift.h"
 #include "cli/operation.h"
+#include "cluster/skip_list.h"
 #include "cluster/reasons.h"
 
 enum {
@@ -154,9 +155,14 @@ static void warn_of_hooks(const struct watch *watch)
                     PROBLEM(.message = "some clients may not reach the new primary yet", .detail = unfinished,
                             .hint = "pgregent keeps retrying."));
     }
-    if (*text_of(watch->recovery, "skip_hooks") != '\0') {
-        char message[512];
-        (void)snprintf(message, sizeof message, "skipped: %s", text_of(watch->recovery, "skip_hooks"));
+    char skipped[PHRASE_SIZE], message[PHRASE_SIZE] = "", *rest;
+    (void)text_format(skipped, sizeof skipped, "%s", text_of(watch->recovery, "skip_hooks"));
+    for (char *name = strtok_r(skipped, ",", &rest); name != NULL; name = strtok_r(NULL, ",", &rest)) {
+        if (!skip_list_has("host,slots,archive", name)) { /* These are checks, and move no clients. */
+            text_append(message, sizeof message, "%s%s", *message == '\0' ? "skipped: " : ",", name);
+        }
+    }
+    if (*message != '\0') {
         say_problem(
             stderr, "warning",
             PROBLEM(.message = message, .detail = "What they manage may still point to the old primary.",
