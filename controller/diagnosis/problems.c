@@ -57,8 +57,9 @@ static void report_readiness(struct report *report)
     const struct readiness *readiness = report->input->readiness;
     for (unsigned i = 0; i < readiness->n_warnings; i++) {
         const struct readiness_warning *warning = &readiness->warnings[i];
-        problem_list_add(report->problems, REPORT_WARNING, *warning->node == '\0' ? NULL : warning->node,
-                         problem_borrow(&warning->problem));
+        const bool is_outage = strcmp(warning->problem.code, REASON_CLIENTS_REFUSED) == 0;
+        problem_list_add(report->problems, is_outage ? REPORT_ERROR : REPORT_WARNING,
+                         *warning->node == '\0' ? NULL : warning->node, problem_borrow(&warning->problem));
         (void)json_object_set_new(json_array_get(report->problems, json_array_size(report->problems) - 1),
                                   "measured", problem_show_time(warning->measured_ms));
         list_as_warning(report);

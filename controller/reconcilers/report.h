@@ -18,11 +18,13 @@
 #define BACKUPS_MEMO "backups"
 
 struct reconciler_report {
-    json_t *members;      /* Object: added to the cluster's JSON. */
-    json_t *nodes;        /* Object: for each node's name, the members to add to its JSON. */
-    json_t *problems;     /* For problem_list_add(). */
-    json_t *findings;     /* Array, as in the answer of `check`. */
-    json_t *gauges;       /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
+    json_t *members;  /* Object: added to the cluster's JSON. */
+    json_t *nodes;    /* Object: for each node's name, the members to add to its JSON. */
+    json_t *problems; /* For problem_list_add(). */
+    json_t *findings; /* Array, as in the answer of `check`. */
+    json_t *gauges;   /* Array of {"name", "help", "labels", "value"}. The label `cluster` is implied. */
+    struct kept_problem
+        failover_doubt;   /* Why the application might not work after a failover; may be empty. */
     json_t *measurements; /* Array, as in the cluster's JSON. */
     /* Set by a caller that wants results from @since_ms or later, and waits for each for at most @patience_ms. */
     uint64_t since_ms, patience_ms;

@@ -122,6 +122,32 @@ def test_rule_that_rejects_the_application_but_not_the_probe_is_an_outage(lab):
     wait_for(lambda: states(db1.status())[0] == "yes", "writes are accepted", LIMIT_S, every=0.5)
 
 
+@pytest.mark.on_request
+def test_writes_follow_the_applications_database_and_a_failover_the_standbys_rules(lab):
+    site = Installation(lab)
+    db1 = site.machines[0]
+    db1.sql("ALTER DATABASE postgres SET default_transaction_read_only = on", "app")
+    db1.run("pgregent check", expect=None)
+    assert states(db1.status())[0] == "yes"
+    db1.sql("ALTER DATABASE postgres RESET ALL", "app")
+    for change, undo in (("ALTER DATABASE app SET default_transaction_read_only = on", "ALTER DATABASE app RESET ALL"),
+                         ("ALTER DATABASE app ALLOW_CONNECTIONS false", "ALTER DATABASE app ALLOW_CONNECTIONS true"),
+                         ("REVOKE CONNECT ON DATABASE app FROM PUBLIC, app", "GRANT CONNECT ON DATABASE app TO app")):
+        db1.sql(change)
+        with pytest.raises(psycopg2.Error):
+            ask(site.application, site.dsn, "INSERT INTO ledger VALUES (0)")
+        wait_for(lambda: states(db1.status())[0] == "no", change, LIMIT_S, every=0.5)
+        db1.sql(undo)
+        wait_for(lambda: states(db1.status())[0] == "yes", undo, LIMIT_S, every=0.5)
+
+    for where, verdict in (("--on standbys", "yes"), ("--node db2", "partly")):
+        db1.run(f"pgregent config set {where} --hba 'host all app all reject'; pgregent check")
+        assert states(db1.status()) == ["yes", "yes", verdict]
+        db1.run(f"pgregent config unset {where} --hba 'host all app all reject'")
+    wait_clean(db1)
+    assert "warning" not in db1.run("pgregent switchover --skip-hook host --yes")
+
+
 SHAPES = {
     "pair": {"db1": "", "db2": "", "witness": "--witness"},
     "four": {"db1": "", "db2": "", "db3": "", "db4": ""},

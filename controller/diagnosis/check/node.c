@@ -62,6 +62,18 @@ static const char barred_owners_sql[] =
     "SELECT rolname FROM pg_roles WHERE rolcanlogin AND oid <> 10 AND oid IN (SELECT datdba FROM pg_database)"
     " AND oid IN (" PRIVILEGED_ROLES_IN("pg_roles") ") ORDER BY 1 LIMIT 5";
 
+/* The tests of the routes use the database postgres, which is the application's only if it has tables. If none of the
+ * application's databases can be written to, this says why for one of them. */
+static const char closed_databases_sql[] =
+    "WITH used AS (SELECT datname, CASE WHEN NOT datallowconn OR datconnlimit = 0 THEN 'allows no connections'"
+    " WHEN EXISTS (SELECT FROM pg_db_role_setting, unnest(setconfig) AS item WHERE setdatabase = d.oid AND setrole = 0"
+    " AND item ~* '^default_transaction_read_only=(on|t|y|1)') THEN 'has default_transaction_read_only on'"
+    " WHEN datacl IS NOT NULL THEN (SELECT 'grants CONNECT to no ordinary role' FROM pg_roles WHERE rolcanlogin AND oid <> 10"
+    " AND rolname NOT LIKE 'pgregent%' HAVING NOT bool_or(has_database_privilege(oid, d.oid, 'CONNECT'))) END AS why"
+    " FROM pg_database AS d WHERE NOT datistemplate AND CASE WHEN datname = 'postgres' THEN datname <> current_database()"
+    " OR EXISTS (SELECT FROM pg_class WHERE oid >= 16384 AND relkind = 'r') ELSE true END)"
+    " SELECT datname, why FROM used WHERE NOT EXISTS (SELECT FROM used WHERE why IS NULL) ORDER BY 1 LIMIT 1";
+
 static const char senders_sql[] =
     "SELECT application_name, host(client_addr) FROM pg_stat_replication WHERE state IN ('streaming', 'catchup')";
 
@@ -282,6 +294,17 @@ static void take_barred_owners(struct action *action)
     }
 }
 
+static void take_closed_databases(struct action *action)
+{
+    if (PQntuples(action->answer) > 0) {
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = REASON_CLIENTS_REFUSED),
+                        action->command.node, "database %s %s, and no other takes an application's writes",
+                        action_text(action, 0, 0), action_text(action, 0, 1)),
+            "Undo that with ALTER DATABASE or GRANT, unless it is intended.");
+    }
+}
+
 /* A standby streams as NAME before the adoption and as NAME_e<epoch> after it. */
 static void take_senders(struct action *action)
 {
@@ -302,7 +325,7 @@ static void take_senders(struct action *action)
 
 static void run_primary_questions(struct action *action, int step)
 {
-    enum { START, OVERRIDES, LOCKS, OWNERS, SENDERS };
+    enum { START, OVERRIDES, LOCKS, OWNERS, DATABASES, SENDERS };
     switch (step) {
     case START: action_ask(action, action->look, OVERRIDES, "%s", overrides_sql); return;
     case OVERRIDES:
@@ -315,6 +338,10 @@ static void run_primary_questions(struct action *action, int step)
         return;
     case OWNERS:
         take_barred_owners(action);
+        action_ask(action, action->look, DATABASES, "%s", closed_databases_sql);
+        return;
+    case DATABASES:
+        take_closed_databases(action);
         action_ask(action, action->look, SENDERS, "%s", senders_sql);
         return;
     case SENDERS:

@@ -29,7 +29,7 @@ struct readiness_warning {
 };
 
 struct readiness {
-    bool is_ready; /* Not blocked, and limited only in that the primary's whole host must not fail. */
+    bool is_ready; /* Not blocked, and limited only by the primary's whole host or by access rules. */
     enum readiness_state state;
     struct kept_problem obstacle; /* What blocks or limits it. */
     /* Not ready: @obstacle in one line. Ready: which further failures would block a failover. */

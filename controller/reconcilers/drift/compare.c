@@ -6,6 +6,7 @@
 #include "base/fields.h"
 #include "base/memory.h"
 #include "cluster/declaration.h"
+#include "cluster/hba.h"
 #include "controller/reconcilers/drift/exemptions.h"
 #include "controller/diagnosis/snapshot/value.h"
 
@@ -223,6 +224,34 @@ static void compare_rules(const struct cluster_snapshot *cluster, uint32_t node,
     free(own.list);
 }
 
+static bool rejects(const char *line)
+{
+    json_t *rule = hba_parse(line);
+    const bool does = hba_rejects(rule);
+    json_decref(rule);
+    return does;
+}
+
+/* Adds a rule by which @node could refuse a client that the primary admits, if there is one. A rule for a role does not
+ * count, because a promotion switches it. */
+static void find_refusal(const struct cluster_snapshot *cluster, uint32_t node, json_t *list)
+{
+    struct access_rules wanted = shared_rules(cluster, cluster->record->primary, FILE_HBA, 0),
+                        own = shared_rules(cluster, node, FILE_HBA, 0);
+    for (size_t i = 0; i < wanted.n + own.n; i++) {
+        const bool is_own = i >= wanted.n;
+        const struct access_rule *rule = is_own ? &own.list[i - wanted.n] : &wanted.list[i];
+        if (!rules_have_text(is_own ? &wanted : &own, rule->text) && rejects(rule->text) == is_own) {
+            (void)json_array_append_new(list,
+                                        json_pack("{s:s, s:b, s:o}", "node", name_of(cluster, node), "has_it",
+                                                  is_own, "rule", encode(PHRASE("%.300s", rule->text))));
+            break;
+        }
+    }
+    free(wanted.list);
+    free(own.list);
+}
+
 /* Its agent has not switched the rules, as when that was down during a promotion. */
 static void find_wrong_role(const struct cluster_snapshot *cluster, uint32_t node, json_t *list)
 {
@@ -299,6 +328,7 @@ static void add_gap(json_t *gaps, const char *node, const char *file, const char
 json_t *drift_compare(const struct cluster_snapshot *cluster)
 {
     json_t *compared = json_array(), *list = json_array(), *gaps = json_array(), *node_rules = json_array();
+    json_t *refusals = json_array();
     for (uint32_t node = 0; node < NODES_MAX; node++) {
         const struct snapshot *snapshot = &cluster->nodes[node];
         json_t *overridden = json_object();
@@ -320,12 +350,13 @@ json_t *drift_compare(const struct cluster_snapshot *cluster)
             }
         }
         if (drift_is_file_compared(cluster, node, FILE_HBA)) {
+            find_refusal(cluster, node, refusals);
             list_node_rules(cluster, node, cluster->record->primary, node, node_rules);
             list_node_rules(cluster, node, node, cluster->record->primary, node_rules);
         }
         json_decref(overridden);
     }
-    return json_pack("{s:s, s:o, s:o, s:o, s:o}", "primary", name_of(cluster, cluster->record->primary),
-                     "compared", compared, "differences", list, "node_rules", node_rules, "not_compared",
-                     gaps);
+    return json_pack("{s:o, s:s, s:o, s:o, s:o, s:o}", "refusals", refusals, "primary",
+                     name_of(cluster, cluster->record->primary), "compared", compared, "differences", list,
+                     "node_rules", node_rules, "not_compared", gaps);
 }

@@ -5,7 +5,7 @@
 #include "controller/reconcilers/drift/parameters.h"
 
 /* A new object, as the schema Drift of openapi.yaml describes it: "primary", "compared", "differences",
- * "node_rules" and "not_compared". */
+ * "node_rules", "refusals" and "not_compared". */
 json_t *drift_compare(const struct cluster_snapshot *cluster);
 
 /* Is @node a candidate, and were it and the primary read? */

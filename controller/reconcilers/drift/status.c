@@ -162,6 +162,20 @@ void drift_report(const json_t *drift, const char *cluster, struct reconciler_re
                  *differences = json_object_get(drift, "differences");
     const size_t first = json_array_size(report->problems);
     struct names nodes = {0};
+    const json_t *refusal = json_array_get(json_object_get(drift, "refusals"), 0);
+    if (refusal != NULL) {
+        const char *node = json_text_at(refusal, "node");
+        problem_keep(
+            &report->failover_doubt,
+            PROBLEM(.code = "candidate_may_refuse_clients", .subject = node,
+                    .message = PHRASE("%s may refuse clients that primary %s admits", node,
+                                      json_text_at(drift, "primary")),
+                    .detail = PHRASE("Its pg_hba.conf %s this rule: %s",
+                                     json_is_true(json_object_get(refusal, "has_it")) ? "has" : "lacks",
+                                     json_text_at(refusal, "rule")),
+                    .hint =
+                        "Give the nodes the same rules. Declare those for only the primary or the standbys with --on; see docs/access.md."));
+    }
     drift_list_problems(drift, cluster, NULL, report->problems);
     for (size_t i = first; i < json_array_size(report->problems); i++) {
         report_finding(report, REPORT_WARNING, problem_decode(json_array_get(report->problems, i)));

@@ -16,12 +16,13 @@
 
 enum { TIMEOUT_MS = 2000 }; /* For the login, and again for the query. The documented connect_timeout. */
 
-/* A role that is read-only by its own setting says nothing about other roles. Poolers take no search_path at
- * login, so every name has its schema. */
+/* A role that is read-only by its own setting says nothing about other roles, nor does the database postgres about
+ * other databases. Poolers take no search_path at login, so every name has its schema. */
 static const char question[] =
     "SELECT pg_catalog.current_setting('pgregent.stamp', true), pg_catalog.pg_is_in_recovery(),"
     " CASE WHEN pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN"
-    " (SELECT source OPERATOR(pg_catalog.<>) ALL ('{user,database user}') FROM pg_catalog.pg_settings"
+    " (SELECT source OPERATOR(pg_catalog.<>) ALL ('{user,database user}') AND (source OPERATOR(pg_catalog.<>) 'database'"
+    " OR pg_catalog.current_database() OPERATOR(pg_catalog.<>) 'postgres') FROM pg_catalog.pg_settings"
     " WHERE name OPERATOR(pg_catalog.=) 'default_transaction_read_only') END";
 enum { STAMP, IN_RECOVERY, IS_READ_ONLY, COLUMN_NR };
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/pg_session.h"
@@ -140,7 +141,7 @@ static void on_outcome(void *data, const struct path_outcome *outcome)
     route->attempt = NULL;
     if (outcome == NULL) {
         route->is_role_refused = true;
-        route->role_due_ms = now + ROLE_RETRY_MS;
+        route->role_due_ms = clock_now_ms() + ROLE_RETRY_MS;
         measurement_end(&route->logins, false);
         route->logins.is_wanted = route->skips_role = true;
         return;
@@ -240,7 +241,7 @@ static void start_attempts(struct watch *watch, const struct record *record)
             continue;
         }
         route->began_ms = route->repeated_ms = paths->started_ms = now;
-        route->tries_role = !route->skips_role && (now >= route->role_due_ms || route->logins.asked_ms != 0);
+        route->tries_role = !route->skips_role && clock_now_ms() >= route->role_due_ms;
         route->skips_role = false;
         measurement_begin(&route->logins);
         const struct executor_options *options = &watch->host->executor->options;
@@ -407,6 +408,10 @@ static void report(void *self, const struct core *core, struct reconciler_report
         (void)report_measurement(ret_report, source, &route->logins);
         verdicts[i] = measurement_has_expired(&route->logins) ? verdicts[i] : watch->verdicts[i];
         is_role_refused |= route->is_role_refused;
+        if (ret_report->since_ms + ROLE_RETRY_MS >
+            route->role_due_ms) { /* The refusal is older than the caller wants. */
+            route->role_due_ms = 0;
+        }
     }
     const struct settings *settings = &core->record.settings;
     if (settings->n_frontends > 0) {

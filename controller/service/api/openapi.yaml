@@ -1878,6 +1878,16 @@ components:
               node: {type: string, description: The candidate.}
               declared_for: {type: string}
               rule: {type: string, description: Without its options.}
+        refusals:
+          type: array
+          description: For each candidate that could refuse a client of the primary, one rule that shows it.
+          items:
+            type: object
+            required: [node, has_it, rule]
+            properties:
+              node: {type: string}
+              has_it: {type: boolean, description: "True for a `reject` of the candidate, false for a rule that it lacks."}
+              rule: {type: string, description: Without its options.}
         not_compared:
           type: array
           items:

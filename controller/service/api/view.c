@@ -137,6 +137,10 @@ static void read_readiness(const struct api_source *source, const struct core *c
     if (ret->is_ready) {
         consider_lockout(report, ret);
     }
+    if (ret->state == READINESS_READY && *report->failover_doubt.code != '\0') {
+        ret->state = READINESS_LIMITED;
+        ret->obstacle = report->failover_doubt;
+    }
 }
 
 static json_t *show_problem(struct problem problem)
