@@ -243,6 +243,7 @@ static void start_attempts(struct watch *watch, const struct record *record)
         route->began_ms = route->repeated_ms = paths->started_ms = now;
         route->tries_role = !route->skips_role && clock_now_ms() >= route->role_due_ms;
         route->skips_role = false;
+        close_standing(route);
         measurement_begin(&route->logins);
         const struct executor_options *options = &watch->host->executor->options;
         attempt_cb cb = route->is_direct ? on_direct_outcome : on_outcome;
@@ -384,10 +385,12 @@ static struct source name_source(const struct core *core, const struct route *ro
     }
     /* `init` and `join` name a pooler after its host's node. */
     const uint32_t node = record_find(&core->record, route->spec.name);
+    const bool is_off = node != NO_NODE && core_host_is_silent(core, node);
+    /* Clients pass over a closed pooler, so the others decide whether they can write. */
     return (struct source){.name = "pooler",
                            .subject = route->spec.name,
-                           .verdict = "writes",
-                           .is_explained = node != NO_NODE && core_host_is_silent(core, node)};
+                           .verdict = is_off || route->verdict->last == PATH_CLOSED ? NULL : "writes",
+                           .is_explained = is_off};
 }
 
 static void report(void *self, const struct core *core, struct reconciler_report *ret_report)
