@@ -37,7 +37,7 @@ def fetch_orders(site, target):
     copy = site.json("restore")
     host, primary = site[copy["node"]], site.wait_healthy()
     assert read_ledger(host, copy["port"]) == target.ids
-    host.run(dump)
+    host.run(adapt(dump, {"15432": str(copy["port"])}))
     primary.path("/root/orders.sql").write_text(host.path("/root/orders.sql").read_text())
     primary.run(load)
     site.asked.run(remove)
