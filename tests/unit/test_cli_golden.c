@@ -407,7 +407,8 @@ static void test_lost_pooler(void **state)
                              .attempts = 3,
                              .exit_code = 1,
                              .output = "cannot log in to PgBouncer's console"};
-    expect_cause(world, "lost-pooler", (struct problems){1, &failed_check}, REASON_POOLER_DOWN, "pg3");
+    expect_cause(world, "lost-pooler", (struct problems){.n = 1, .list = &failed_check}, REASON_POOLER_DOWN,
+                 "pg3");
 }
 
 static void test_pooler_that_missed_a_switch(void **state)

@@ -52,7 +52,7 @@ static void test_a_failing_hook_blocks_no_failover(void **state)
                                   .what = "hook pooler: no console",
                                   .code = REASON_HOOK_CHECK_FAILED,
                                   .subject = "pooler"};
-    input.hooks = (struct problems){1, &down};
+    input.hooks = (struct problems){.n = 1, .list = &down};
     expect(READINESS_LIMITED, false, REASON_HOOK_CHECK_FAILED, "pooler");
     world->core.record.paused = true;
     expect(READINESS_BLOCKED, false, REASON_CLUSTER_PAUSED, "");
@@ -63,7 +63,7 @@ static void test_a_hooks_warning_does_not_send_the_reader_to_check(void **state)
 {
     (void)state;
     static struct finding warning = {.level = FINDING_WARNING, .what = "hook pooler: session pooling"};
-    input.hooks = (struct problems){1, &warning};
+    input.hooks = (struct problems){.n = 1, .list = &warning};
     expect(READINESS_READY, true, "", "");
     assert_int_equal(readiness.n_warnings, 1);
     assert_string_equal(readiness.warnings[0].problem.message, warning.what);
@@ -84,7 +84,7 @@ static void test_what_blocks_comes_before_what_limits(void **state)
                                          .effects = EFFECT_UNUSABLE,
                                          .what = "no grant",
                                          .mend = "GRANT;"}};
-    input.nodes = (struct problems){1, findings};
+    input.nodes = (struct problems){.n = 1, .list = findings};
     expect(READINESS_LIMITED, false, "candidate_read_only", "pg2");
     input.nodes.n = 2;
     expect(READINESS_BLOCKED, false, "missing_privilege", "pg3");
@@ -99,7 +99,7 @@ static void test_a_fault_that_the_probes_see_is_not_repeated(void **state)
     struct world *world = *state;
     static struct finding paused = {
         .node = "pg2", .code = REASON_REPLAY_PAUSED, .effects = EFFECT_SHOWN, .what = "paused"};
-    input.nodes = (struct problems){1, &paused};
+    input.nodes = (struct problems){.n = 1, .list = &paused};
     readiness_judge(&input, &readiness);
     assert_int_equal(readiness.n_warnings, 1);
     world->core.seen[PG2].observation.replay_paused = true;
