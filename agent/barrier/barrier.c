@@ -2,6 +2,7 @@
 #include "agent/barrier/barrier.h"
 
 #include <errno.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@ enum {
     AGENTS_MAX = 16, /* A host may run several servers. */
     SWEEP_EVERY_MS = 250,
     SILENT_EVERY_MS = 4000,
+    START_MS = 600000, /* For a server to begin to listen. */
 };
 
 /* The connection of an agent. */
@@ -31,9 +33,11 @@ struct post {
     struct table table;
     struct barrier_order order;
     int error; /* Of that order. */
-    uint64_t ordered_ms, looked_ms, swept_ms;
+    uint64_t ordered_ms, looked_ms, swept_ms, free_ms;
     bool has_complained;
 };
+
+static struct post posts[AGENTS_MAX];
 
 static void complain(const char *what, int error)
 {
@@ -59,19 +63,35 @@ static void reset_silent(const struct barrier_order *order)
     }
 }
 
+static int find_listeners(const struct barrier_order *order, struct listeners *ret_server)
+{
+    if (order->coming_port == 0) {
+        return sockets_add_listeners(order->postmaster, ret_server);
+    }
+    const uint16_t port = htons(order->coming_port);
+    if (order->coming_port >= IPPORT_RESERVED && sockets_is_free(order->coming_port)) {
+        *ret_server = (struct listeners){2, {{.port = port}, {.address.is_ipv6 = true, .port = port}}};
+    }
+    return 0;
+}
+
 static int replace_table(struct post *post)
 {
     const struct barrier_order *order = &post->order;
     struct listeners server = {0}, pooler = {0};
     struct table former = post->table;
-    int error = 0;
+    int error = find_listeners(order, &server);
     post->table = (struct table){0};
     if (order->rules.action != BARRIER_ADMIT || order->rules.has_lease) {
-        error = sockets_add_listeners(order->postmaster, &server);
         error = error != 0 ? error : sockets_add_listeners(order->pooler, &pooler);
         error = error != 0 ? error : table_create(order, &server, &pooler, &post->table);
     }
     table_remove(&former);
+    for (struct post *other = posts; other < posts + AGENTS_MAX; other++) {
+        if (other != post && server.n > 0 && other->order.coming_port == ntohs(server.list[0].port)) {
+            lift(other);
+        }
+    }
     if (error != 0) {
         complain(REFUSE, error);
     }
@@ -97,7 +117,7 @@ static bool take_order(struct post *post)
     order.postmaster = process_is_postgres(order.postmaster) ? order.postmaster : 0;
     const bool is_new = !is_same(&order, &post->order);
     post->order = order;
-    post->ordered_ms = clock_now_ms();
+    post->ordered_ms = post->free_ms = clock_now_ms();
     post->error = is_new ? replace_table(post) : post->error;
     (void)table_renew(&post->table, LEASE_OF_ORDER);
     const struct barrier_answer answer = {.error = post->error,
@@ -125,11 +145,22 @@ static void note_stall(struct post *post)
     post->swept_ms = now;
 }
 
+static bool has_ended(struct post *post)
+{
+    const uint64_t now = clock_now_ms();
+    if (post->order.coming_port == 0) {
+        return post->order.postmaster != 0 && !process_is_postgres(post->order.postmaster);
+    }
+    if (sockets_is_free(post->order.coming_port) && table_renew(&post->table, LEASE_OF_ORDER) == 0) {
+        post->free_ms = now;
+    }
+    return now - post->free_ms >= LEASE_MS || now - post->ordered_ms >= START_MS;
+}
+
 static void sweep(struct post *post)
 {
     /* A lease that cannot be renewed must not run out. The agent then gives its order again. */
-    if ((post->order.postmaster != 0 && !process_is_postgres(post->order.postmaster)) ||
-        table_renew(&post->table, LEASE_OF_HOST) != 0) {
+    if (has_ended(post) || table_renew(&post->table, LEASE_OF_HOST) != 0) {
         lift(post);
         return;
     }
@@ -159,13 +190,13 @@ static void rehearse(void)
     }
 }
 
-static void serve(int listener, struct post posts[AGENTS_MAX])
+static void serve(int listener)
 {
     struct pollfd fds[AGENTS_MAX + 1];
     struct post *vacant = NULL;
     int timeout_ms = RENEW_EVERY_MS;
     for (unsigned i = 0; i < AGENTS_MAX; i++) {
-        fds[i] = (struct pollfd){.fd = posts[i].fd, .events = POLLIN};
+        fds[i] = (struct pollfd){.fd = posts[i].order.coming_port == 0 ? posts[i].fd : -1, .events = POLLIN};
         vacant = posts[i].fd < 0 ? &posts[i] : vacant;
         timeout_ms = posts[i].order.rules.action >= BARRIER_REFUSE ? SWEEP_EVERY_MS : timeout_ms;
     }
@@ -186,7 +217,6 @@ static void serve(int listener, struct post posts[AGENTS_MAX])
 
 int barrier_main(void)
 {
-    static struct post posts[AGENTS_MAX];
     const struct sockaddr_un address = {.sun_family = AF_UNIX, .sun_path = BARRIER_SOCKET};
     int listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (listener < 0 || bind(listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
@@ -199,6 +229,6 @@ int barrier_main(void)
     }
     rehearse();
     for (watchdog_start();; watchdog_feed()) {
-        serve(listener, posts);
+        serve(listener);
     }
 }

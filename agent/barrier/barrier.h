@@ -6,7 +6,7 @@
  *
  * That takes CAP_NET_ADMIN. The barrier is a process of its own so that the agent, and the servers that it starts, need
  * no capability. It touches only sockets that it finds in /proc/PID/fd, and those that they have accepted, which limits
- * it to processes of its own user.
+ * it to processes of its own user, and unprivileged ports on which nothing listens, which that user could take anyway.
  *
  * An order lasts until its connection, the postmaster or the barrier ends. Nothing is stored, so nothing can be left
  * behind. The kernel itself keeps the time of an order that lapses, and of the host's lease (table.h). */
@@ -18,9 +18,10 @@
 
 #include "agent/routing/decision.h"
 
-#define BARRIER_SOCKET "/run/pgregent-barrier/socket"
+#define BARRIER_DIRECTORY "/run/pgregent-barrier"
+#define BARRIER_SOCKET    BARRIER_DIRECTORY "/socket"
 /* Its last failure, as a sentence. systemd removes the directory when the barrier ends. */
-#define BARRIER_FAILURE "/run/pgregent-barrier/failure"
+#define BARRIER_FAILURE BARRIER_DIRECTORY "/failure"
 
 enum { BARRIER_HOSTS_MAX = 128 };
 
@@ -34,7 +35,10 @@ struct barrier_address {
 struct barrier_order {
     struct barrier_rules rules;
     pid_t postmaster, pooler; /* 0: none. */
-    char role[64];            /* The controllers'. */
+    /* Of a server that is about to start. Such an order outlives its connection, until an order for that server replaces
+     * it, or until something has listened there for LEASE_MS. */
+    uint16_t coming_port;
+    char role[64]; /* The controllers'. */
     /* The cluster's own hosts, which may still connect. */
     unsigned n_hosts;
     struct barrier_address hosts[BARRIER_HOSTS_MAX];

@@ -67,6 +67,17 @@ int sockets_add_listeners(pid_t owner, struct listeners *listeners)
     return owner == 0 ? 0 : visit_sockets(TCP_LISTEN, note_listener, &(struct search){owner, listeners});
 }
 
+static void note_port(struct nlmsghdr *item, void *data)
+{
+    uint16_t *port = data;
+    *port = ntohs(((const struct inet_diag_msg *)NLMSG_DATA(item))->id.idiag_sport) == *port ? 0 : *port;
+}
+
+bool sockets_is_free(uint16_t port)
+{
+    return visit_sockets(TCP_LISTEN, note_port, &port) == 0 && port != 0;
+}
+
 /* --- Clients */
 
 /* "postgres: [CLUSTER_NAME: ]ROLE DATABASE HOST(PORT) ACTIVITY". Only the activity depends on update_process_title. */

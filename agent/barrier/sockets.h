@@ -23,6 +23,9 @@ uint16_t sockets_parse_client(const char *title, const char *own_role);
 int sockets_add_listeners(pid_t owner, struct listeners *listeners);
 int sockets_reset_clients(pid_t postmaster, const char *own_role);
 
+/* Does nothing listen on @port, at any address? */
+bool sockets_is_free(uint16_t port);
+
 /* Resets the connections to the listeners of these processes whose peer has stopped acknowledging. Either may be 0. */
 int sockets_reset_silent(pid_t postmaster, pid_t pooler);
 

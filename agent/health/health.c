@@ -238,6 +238,13 @@ void health_tick(bool is_guarded)
     }
 }
 
+void health_read_memory(const struct agent_config *config, struct cluster_memory *ret_memory)
+{
+    json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
+    fields_read(&cluster_memory_schema, saved, ret_memory);
+    json_decref(saved);
+}
+
 void health_open(struct agent *agent, const struct decision *(*decide_now)(void))
 {
     struct cluster_memory memory;

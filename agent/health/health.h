@@ -4,6 +4,7 @@
 
 #include "agent/agent.h"
 #include "agent/routing/decision.h"
+#include "agent/routing/memory.h"
 
 /* @decide_now is called before health checks are answered. */
 void health_open(struct agent *agent, const struct decision *(*decide_now)(void));
@@ -27,6 +28,9 @@ void health_share_opening(uint64_t until_ms);
 void health_tell_peers(void);
 void health_take_sample(void);
 void health_test_logins(bool tests);
+
+/* What the agent has saved, for its other processes. */
+void health_read_memory(const struct agent_config *config, struct cluster_memory *ret_memory);
 
 /* Sets routing.is_host_unfit. */
 void health_note_host(bool is_unfit);

@@ -7,7 +7,7 @@
 #include <uv.h>
 
 #include "agent/files.h"
-#include "agent/routing/memory.h"
+#include "agent/health/health.h"
 #include "base/clock.h"
 
 #define GATE_PATH(config) TEXT("%s/pooler", (config)->run_dir)
@@ -52,9 +52,7 @@ void gate_remove(const struct agent_config *config)
 static bool remembers_takeover(const struct agent_config *config)
 {
     struct cluster_memory memory;
-    json_t *json = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
-    fields_read(&cluster_memory_schema, json, &memory);
-    json_decref(json);
+    health_read_memory(config, &memory);
     return memory.has_former_group;
 }
 

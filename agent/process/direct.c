@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
@@ -12,10 +13,14 @@
 #include "agent/health/health.h"
 #include "agent/local_pooler.h"
 #include "agent/postmaster.h"
+#include "agent/process/parts.h"
 #include "base/address.h"
 #include "base/clock.h"
 
-enum { LOOK_EVERY_MS = 4000 }; /* For new processes of PostgreSQL and PgBouncer. */
+enum {
+    LOOK_EVERY_MS = 4000, /* For new processes of PostgreSQL and PgBouncer. */
+    BOOT_MS = 3000,       /* For a barrier that has just been started. */
+};
 
 static struct {
     struct barrier_order order;
@@ -137,7 +142,14 @@ static void send_order(const struct agent_config *config, const struct port *por
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
         direct_admit_host(PHRASE("%.*s", (int)strcspn(peer->server, " "), peer->server));
     }
+    const pid_t former = direct.order.postmaster;
     direct.order.postmaster = find_postmaster(config);
+    /* The decision to admit was made for another start of the server. */
+    if (direct.order.postmaster != former && direct.order.rules.action == BARRIER_ADMIT) {
+        host_facts_note_start(config);
+        direct.sent_ms = 0;
+        return;
+    }
     direct.sent_ms = clock_now_ms();
     if (!is_connected()) {
         complain(port, errno);
@@ -185,7 +197,30 @@ void direct_obey(const struct agent_config *config, const struct decision *decis
     /* A former primary, or a standby that has yet to be compared, may start at any moment. */
     if (clock_now_ms() - direct.sent_ms >=
             (rules->action == BARRIER_ADMIT ? LOOK_EVERY_MS : RENEW_EVERY_MS) ||
-        (rules->action != BARRIER_ADMIT && find_postmaster(config) != direct.order.postmaster)) {
+        ((rules->action != BARRIER_ADMIT || direct.order.postmaster == 0) &&
+         find_postmaster(config) != direct.order.postmaster)) {
         send_order(config, &decision->server);
     }
+}
+
+void direct_close_before_start(const struct agent_config *config)
+{
+    struct cluster_memory memory;
+    health_read_memory(config, &memory);
+    const char *port = strchr(memory.server, ' ');
+    if (port == NULL || memory.n_peers == 0 || !path_exists(TEXT("%s/standby.signal", config->data_dir))) {
+        return;
+    }
+    const struct barrier_order order = {.rules.action = BARRIER_REFUSE,
+                                        .coming_port = (uint16_t)strtoul(port, NULL, 10)};
+    const uint64_t end_ms = clock_now_ms() + BOOT_MS;
+    const struct port unknown = {0};
+    while (!is_connected() && path_exists(BARRIER_DIRECTORY) && clock_now_ms() < end_ms) {
+        hang_up(&unknown);
+        uv_sleep(10);
+    }
+    if (send(direct.fd, &order, sizeof order, MSG_NOSIGNAL) == sizeof order) {
+        (void)poll(&(struct pollfd){.fd = direct.fd, .events = POLLIN}, 1, BOOT_MS);
+    }
+    hang_up(&unknown);
 }

@@ -307,6 +307,12 @@ void host_facts_tick(const struct agent *agent)
     look();
 }
 
+void host_facts_note_start(const struct agent_config *config)
+{
+    struct postmaster postmaster;
+    note_server(postmaster_read(config->data_dir, &postmaster) ? &postmaster : NULL);
+}
+
 void host_facts_hear_leader(const struct leader_orders *orders)
 {
     if (orders->host.survey != host.orders.survey) {

@@ -15,6 +15,7 @@
 #include "agent/lock.h"
 #include "agent/pooler/undo.h"
 #include "agent/pooler/gate.h"
+#include "agent/process/direct.h"
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/parts.h"
@@ -241,6 +242,7 @@ static int serve_unit(int option)
     if (option == 'B') {
         slot_files_hold(&agent.config);
         role_rules_prepare(&agent.config);
+        direct_close_before_start(&agent.config);
         return EXIT_SUCCESS;
     }
     planned_stop_announce(&agent.config);

@@ -48,6 +48,7 @@ void subscriptions_tick(const struct agent *agent);
 
 /* What the data needs from this host. Every second, and with each `status` request. @postmaster NULL: none runs. */
 void host_facts_tick(const struct agent *agent);
+void host_facts_note_start(const struct agent_config *config);
 void host_facts_hear_leader(const struct leader_orders *orders);
 void host_facts_describe(const struct postmaster *postmaster, struct host_status *ret_status);
 

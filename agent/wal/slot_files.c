@@ -8,7 +8,7 @@
 
 #include "agent/lock.h"
 #include "agent/postmaster.h"
-#include "agent/routing/memory.h"
+#include "agent/health/health.h"
 #include "agent/wal/crc32c.h"
 #include "base/container.h"
 #include "cluster/passwords.h"
@@ -95,9 +95,7 @@ void slot_files_hold(const struct agent_config *config)
         !path_exists(INIT_REPLICATION_PASSFILE)) {
         return;
     }
-    json_t *saved = json_load_file(TEXT("%s/" CLUSTER_MEMORY_FILE, config->state_dir), 0, NULL);
-    fields_read(&cluster_memory_schema, saved, &memory);
-    json_decref(saved);
+    health_read_memory(config, &memory);
     if (memory.n_peers == 0 || !has_agent(config)) {
         return;
     }

@@ -58,6 +58,22 @@ def test_an_upgraded_host_gets_no_reader_and_is_not_promoted(lab):
 
 
 @pytest.mark.on_request
+def test_a_standby_that_starts_is_closed_before_its_agent_sees_it(lab):
+    site = Installation(lab)
+    _, db2, db3 = site.machines
+    for has_agent in True, False:
+        db2.run(f"systemctl stop {db2.unit}; systemctl kill --kill-whom=main --signal=STOP pgregent-agent")
+        db2.run(f"systemctl start {db2.unit}")
+        assert db2.value("SELECT pg_is_in_recovery()")
+        assert read_from(site, db2.address) == db3.address
+        if has_agent:
+            db2.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
+        wait_for(lambda: read_from(site, db2.address) == db2.address, "db2 admits readers", timeout=10)
+        db2.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
+        site.wait_healthy(can_fail_over=True)
+
+
+@pytest.mark.on_request
 @pytest.mark.versions
 def test_an_upgraded_host_is_promoted_if_no_other_is_left(lab):
     site = Installation(lab)
