@@ -270,3 +270,19 @@ def test_host_of_the_previous_release_is_renewed_once_it_is_upgraded(lab):
     assert ask(site.application, POOLED_DSN, "SELECT 1") == 1
     assert not client.failures()
     assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_commands_reach_the_leader_while_the_controllers_replace_their_connections(lab):
+    db1, db2, db3 = Installation(lab).machines
+    follower = db3 if db1.status()["leader"] == "db2" else db2
+    follower.run(f"cp -a {TLS} /root/tls; touch /root/asking")
+    loop = follower.start("cd /root/tls; while [ -e /root/asking ]; do for verb in pause?reason=test resume; do"
+                          " curl -fsS -m 10 -o /dev/null --noproxy '*' --cacert ca.crt --cert operator.crt"
+                          f" --key operator.key -d '' https://{follower.address}:7432/v1/clusters/main/$verb;"
+                          " done; done")
+    for _ in range(2):
+        db1.run("pgregent rotate certificates")
+    follower.run("rm /root/asking")
+    output = loop.communicate(timeout=30)[0]
+    assert (loop.returncode, output) == (0, "")

@@ -47,6 +47,7 @@ typedef void (*api_reply_cb)(void *ctx, int code, struct problem answer);
 json_t *api_show_warning(struct problem answer);
 /* An HTTP status and a body, JSON or text. Borrowed for the call. */
 typedef void (*api_answer_cb)(void *ctx, int status, const char *body);
+enum { API_NOT_FORWARDED = 0 }; /* In place of a status. */
 
 /* Each callback is called exactly once, from within the call or later from the loop. */
 struct api_source {
@@ -92,7 +93,8 @@ struct api_source {
     void (*revoke)(void *data, const char *name, int64_t until_s, api_reply_cb done, void *ctx);
     /* Begin a rotation, or name the one that is unfinished. Only at the leader. */
     int (*rotate_passwords)(void *data, const struct core *core, int64_t *ret_generation, struct error *err);
-    /* Let the leader answer. false: none is known, or it cannot be reached, and @done is not called. */
+    /* Let the leader answer. false: none is known, or it cannot be reached, and @done is not called. If that shows only
+     * later, @done gets API_NOT_FORWARDED. */
     bool (*forward)(void *data, const struct api_call *call, api_answer_cb done, void *ctx);
 };
 

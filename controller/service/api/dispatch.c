@@ -133,6 +133,14 @@ static void handle(struct exchange *exchange)
     }
 }
 
+static void answer_no_leader(struct exchange *exchange)
+{
+    answer_problem(exchange, ERR_NOT_LEADER, NULL,
+                   PROBLEM(.code = REASON_NO_LEADER,
+                           .message = "there is no leader among the controllers; nothing was changed",
+                           .hint = no_leader_hint));
+}
+
 static void on_forwarded(void *ctx, int status, const char *body)
 {
     struct exchange *exchange = ctx;
@@ -140,6 +148,8 @@ static void on_forwarded(void *ctx, int status, const char *body)
         answer_text(exchange, status, body);
     } else if (exchange->route->place == PLACE_PREFERS && exchange->api->server != NULL) {
         handle(exchange);
+    } else if (status == API_NOT_FORWARDED) {
+        answer_no_leader(exchange);
     } else {
         answer_problem(exchange, ERR_UNKNOWN, NULL,
                        PROBLEM(.code = "leader_silent",
@@ -160,10 +170,7 @@ static void dispatch(struct exchange *exchange)
             return;
         }
         if (place == PLACE_LEADER) {
-            answer_problem(exchange, ERR_NOT_LEADER, NULL,
-                           PROBLEM(.code = REASON_NO_LEADER,
-                                   .message = "there is no leader among the controllers; nothing was changed",
-                                   .hint = no_leader_hint));
+            answer_no_leader(exchange);
             return;
         }
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/log.h"
 #include "base/memory.h"
@@ -23,6 +24,7 @@ enum {
     SWITCHOVER_DEADLINE_MS =
         86400000,       /* Its checkpoint has no limit. This only frees a call that was lost. */
     FAREWELL_MS = 2000, /* For a leader that leads no more: it may have been asked for just that. */
+    REDIAL_MS = 2000,   /* For a connection that is being replaced, as after a renewal of certificates. */
     TELL_CLOCK_EVERY_MS = 1000,
     HEARSAY_MS = 3 * TELL_CLOCK_EVERY_MS,
 };
@@ -38,6 +40,7 @@ struct peers {
     struct peers_options options;
     uint64_t next_id;
     struct call *calls; /* Owned; waiting for the leader. */
+    json_t *unsent;     /* Calls and answers that wait for a connection: "to", "until_ms", "message". */
     json_t *ahead_ms;   /* By id: how far another one's clock is ahead of ours, as far as it got here. */
     uint64_t clock_told_ms;
     json_t *heard_ms;   /* By id: when it last told its clock to this controller, */
@@ -111,9 +114,12 @@ void peers_tell_turn(struct peers *peers, const struct turn *turn)
                               "cluster", turn->cluster, "node", turn->node, "probe", (int)turn->kind));
 }
 
+static void send_unsent(struct peers *peers);
+
 void peers_tell_clock(struct peers *peers)
 {
     uint64_t now_ms = clock_now_ms();
+    send_unsent(peers);
     if (now_ms - peers->clock_told_ms >= TELL_CLOCK_EVERY_MS) {
         peers->clock_told_ms = now_ms;
         tell_all(peers, json_pack("{s:s, s:I, s:O}", "kind", "clock", "clock_ms", (json_int_t)now_ms,
@@ -149,6 +155,37 @@ static void end_call(struct peers *peers, uint64_t id, int status, const char *b
             return;
         }
     }
+}
+
+/* Takes over the reference. */
+static void send_patiently(struct peers *peers, uint32_t to_id, json_t *json)
+{
+    if (peers_send(peers, to_id, json_incref(json)) != ERR_OK) {
+        (void)json_array_append_new(peers->unsent,
+                                    json_pack("{s:I, s:I, s:O}", "to", (json_int_t)to_id, "until_ms",
+                                              (json_int_t)(clock_now_ms() + REDIAL_MS), "message", json));
+    }
+    json_decref(json);
+}
+
+static void send_unsent(struct peers *peers)
+{
+    json_t *unsent = peers->unsent;
+    peers->unsent = json_array();
+    JSON_EACH (it, unsent) {
+        json_t *message = json_object_get(it, "message");
+        const uint32_t to_id = (uint32_t)json_count_at(it, "to");
+        const bool is_call = json_text_is(message, "kind", "call");
+        if (clock_now_ms() < json_count_at(it, "until_ms") &&
+            (!is_call || to_id == peers->options.membership->leader_id)) {
+            if (peers_send(peers, to_id, json_incref(message)) != ERR_OK) {
+                (void)json_array_append(peers->unsent, (json_t *)it);
+            }
+        } else if (is_call) {
+            end_call(peers, json_count_at(message, "id"), API_NOT_FORWARDED, NULL);
+        }
+    }
+    json_decref(unsent);
 }
 
 static void on_deadline(uv_timer_t *timer)
@@ -202,7 +239,9 @@ bool peers_forward(struct peers *peers, const struct api_call *call,
         json_pack("{s:s, s:I, s:s, s:s, s:s, s:s, s:s, s:s%}", "kind", "call", "id", (json_int_t)waiting->id,
                   "method", call->method, "path", call->path, "query", call->query, "role", call->role,
                   "caller", call->caller, "body", call->body == NULL ? "" : call->body, call->length);
-    if (peers_send(peers, leader_id, json) != ERR_OK) {
+    if (json != NULL && strcmp(call->method, "GET") != 0) {
+        send_patiently(peers, leader_id, json);
+    } else if (peers_send(peers, leader_id, json) != ERR_OK) {
         free(waiting);
         return false;
     }
@@ -227,9 +266,9 @@ bool peers_forward(struct peers *peers, const struct api_call *call,
 static void on_answered(void *ctx, int status, const char *body)
 {
     struct visit *visit = ctx;
-    (void)peers_send(visit->peers, visit->from_id,
-                     json_pack("{s:s, s:I, s:i, s:s}", "kind", "answer", "id", (json_int_t)visit->id,
-                               "status", status, "body", body == NULL ? "" : body));
+    send_patiently(visit->peers, visit->from_id,
+                   json_pack("{s:s, s:I, s:i, s:s}", "kind", "answer", "id", (json_int_t)visit->id, "status",
+                             status, "body", body == NULL ? "" : body));
     free(visit);
 }
 
@@ -358,6 +397,7 @@ struct peers *peers_new(const struct peers_options *options)
     struct peers *peers = calloc(1, sizeof *peers);
     if (peers != NULL) {
         peers->options = *options;
+        peers->unsent = json_array();
         peers->ahead_ms = json_object();
         peers->heard_ms = json_object();
         peers->hearsay_ms = json_object();
@@ -370,6 +410,7 @@ void peers_free(struct peers *peers)
     while (peers->calls != NULL) {
         end_call(peers, peers->calls->id, 503, NULL);
     }
+    json_decref(peers->unsent);
     json_decref(peers->ahead_ms);
     json_decref(peers->heard_ms);
     json_decref(peers->hearsay_ms);
