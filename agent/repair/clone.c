@@ -621,6 +621,7 @@ static bool resumes_earlier_clone(struct job *job, struct primary *primary)
         if (wal_archive_lacks(job) || !supply_continues(job, primary, job->data)) {
             return false; /* It would wait for that WAL for ever. */
         }
+        supply_watch_start(job, primary);
     }
     job_progress(job, "starting", 0, 0);
     enum start_outcome outcome = server_try_start(job, &reason);
@@ -636,6 +637,7 @@ void verb_reclone(struct job *job)
     char stamp[SETTING_VALUE_SIZE];
     primary_choose_login(job, &primary);
     if (!resumes_earlier_clone(job, &primary)) {
+        job->while_starting = NULL;
         places_require_movable(job);
         primary_identify(job, &primary);
         node_verify_programs(job);
@@ -670,6 +672,9 @@ void verb_reclone(struct job *job)
         job_step(job, "clone.installed");
         job_progress(job, "starting", 0, 0);
         job->on_failure = backoff_note_failure;
+        if (job->config->n_command == 0) {
+            supply_watch_start(job, &primary);
+        }
         server_start(job);
         job->on_failure = NULL;
     }

@@ -601,14 +601,6 @@ static void remove_slots_of_standbys(struct job *job)
     names_release(&slots);
 }
 
-/* Without one, the controllers have no right to remove an empty restore_command, which would override a later one. */
-static bool may_have_archive(struct job *job)
-{
-    struct program program;
-    const char *command = server_show(job, "restore_command", &program);
-    return command == NULL || *command != '\0';
-}
-
 /* The node may follow as it is if it wrote nothing beyond what it shares with the primary. A server that crashed
  * recovers from its own WAL before it streams. */
 static void prepare(struct rejoin *rejoin)
@@ -655,8 +647,9 @@ static void prepare(struct rejoin *rejoin)
         remove_slots_of_standbys(job);
     }
     journal_make_standby(job, job->data, rejoin->primary.conninfo);
-    /* Its old primary may have archived what it wrote alone. The controllers give the archive back later (R9). */
-    if (rejoin->timeline != rejoin->primary.position.timeline && may_have_archive(job)) {
+    /* Its old primary may have archived what it wrote alone. The controllers give the archive back later (R9).
+     * Without one, they have no right to remove an empty restore_command, which would override a later one. */
+    if (rejoin->timeline != rejoin->primary.position.timeline && supply_may_have_archive(job)) {
         journal_set_restore_command(job, job->data, "");
     }
     wal_archive_open(job, job->data, rejoin->primary.position.timeline);
@@ -765,6 +758,7 @@ void verb_rejoin(struct job *job)
     /* A rewound server replays up to the primary's insert position. At the start of a page that is beyond the last record,
      * and an idle primary would write no other. This commit waits for no standby. */
     free(primary_ask(job, &rejoin.primary, "SELECT pg_current_xact_id()"));
+    supply_watch_start(job, &rejoin.primary);
     enum start_outcome outcome = server_try_start(job, &reason);
     if (outcome == START_UNRECOVERABLE) {
         job_ask_for_clone(job, "cannot recover from its files" NEEDS_CLONE);

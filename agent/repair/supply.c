@@ -4,7 +4,12 @@
 #include <string.h>
 
 #include "agent/server/journal.h"
+#include "agent/server/server.h"
 #include "agent/server/wal_archive.h"
+#include "base/clock.h"
+#include "cluster/reasons.h"
+
+enum { WATCH_EVERY_MS = 10000 };
 
 struct lineage supply_lineage(const struct supply *supply)
 {
@@ -111,4 +116,38 @@ bool supply_continues(struct job *job, struct primary *primary, const char *dire
     }
     (void)tree_remove(TEXT("%s/" SPARE_SEGMENT, job->work));
     return continues;
+}
+
+bool supply_may_have_archive(struct job *job)
+{
+    struct program program;
+    const char *command = server_show(job, "restore_command", &program);
+    return command == NULL || *command != '\0';
+}
+
+static struct {
+    struct primary *primary;
+    uint64_t looked_ms;
+} watch;
+
+static void require_wal(struct job *job)
+{
+    if (clock_now_ms() - watch.looked_ms < WATCH_EVERY_MS) {
+        return;
+    }
+    if (supply_may_have_archive(job)) { /* The reader of the archive reports for itself. */
+        job->while_starting = NULL;
+    } else if (!supply_continues(job, watch.primary, job->data)) {
+        job_try_later(job, PROBLEM(.code = REASON_SERVER_DOES_NOT_START,
+                                   .message = PHRASE("PostgreSQL needs WAL that %s has already removed",
+                                                     watch.primary->name)));
+    }
+    watch.looked_ms = clock_now_ms();
+}
+
+void supply_watch_start(struct job *job, struct primary *primary)
+{
+    watch.primary = primary;
+    watch.looked_ms = clock_now_ms();
+    job->while_starting = require_wal;
 }

@@ -35,4 +35,11 @@ uint64_t supply_find_held(const struct supply *supply);
 /* Can the server in @directory go on from the end of its own WAL? It may be running. */
 bool supply_continues(struct job *job, struct primary *primary, const char *directory);
 
+/* Has the node a restore_command, or a configuration that does not tell? */
+bool supply_may_have_archive(struct job *job);
+
+/* Fails the job if the server that it starts next waits for WAL which the primary has removed. That server accepts no
+ * connections, so no controller can see it. The next request then finds that it needs a clone. */
+void supply_watch_start(struct job *job, struct primary *primary);
+
 #endif

@@ -27,12 +27,20 @@ static bool is_ready(const struct job *job)
     return postmaster_read(job->data, &postmaster) && strcmp(postmaster.status, "ready") == 0;
 }
 
+static void require_progress(struct job *job)
+{
+    wal_archive_require_supply(job);
+    if (job->while_starting != NULL) {
+        job->while_starting(job);
+    }
+}
+
 /* pg_ctl itself looks only every 100 ms. Killing it does not affect the server. */
 static bool has_waited_enough(struct job *job, void *data)
 {
     struct postmaster postmaster;
     (void)data;
-    wal_archive_require_supply(job);
+    require_progress(job);
     return is_ready(job) || (job_is_abandoned() && postmaster_read(job->data, &postmaster));
 }
 
@@ -183,7 +191,7 @@ enum start_outcome server_start_once(struct job *job, struct kept_problem *ret_r
         if (!is_running && unit_has_ended(job)) {
             return server_diagnose(job, ret_reason);
         }
-        wal_archive_require_supply(job);
+        require_progress(job);
         job_wait_attended(job, is_running ? 20 : UNIT_LOOK_EVERY_MS, "PostgreSQL did not accept connections");
     }
     job_step(job, "server.started");

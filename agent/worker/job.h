@@ -36,9 +36,10 @@ struct job {
     json_t *result; /* For the verb to set. */
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
-    void (*on_try_later)(struct job *job); /* Before that, if the failure may pass. It cannot fail. */
-    enum agent_code code;                  /* Of that failure. */
-    struct kept_problem problem;           /* Its cause, or else the gravest warning. */
+    void (*on_try_later)(struct job *job);   /* Before that, if the failure may pass. It cannot fail. */
+    enum agent_code code;                    /* Of that failure. */
+    void (*while_starting)(struct job *job); /* Runs often while the server starts, and may fail the job. */
+    struct kept_problem problem;             /* Its cause, or else the gravest warning. */
 
     /* Set by node_locate(). */
     char data[PATH_MAX];  /* data_dir, without links */

@@ -3,6 +3,7 @@ import contextlib
 import os
 import re
 import signal
+import threading
 
 import pytest
 
@@ -252,8 +253,10 @@ def test_a_rewound_node_that_cannot_become_consistent_asks_for_a_clone(servers, 
     if fails_over:
         os.kill(pg2.postmaster, signal.SIGQUIT)
         promote(pg3)
-    else:
-        (pg2.data / "pg_wal" / first).unlink()
+    else:  # It goes while a request waits for the start, which must not last until that request's deadline.
+        threading.Timer(3, (pg2.data / "pg_wal" / first).unlink).start()
+        assert act(pg1, "rejoin", 2, pg2, PGREGENT_DEADLINE_MS=60000) == 1
+        assert "needs WAL that pg2 has already removed" in capsys.readouterr().out
     primary = pg3 if fails_over else pg2
     assert act(pg1, "rejoin", 3 if fails_over else 2, primary) == 2
     assert ("had not caught up" if fails_over else "already removed") in capsys.readouterr().out
