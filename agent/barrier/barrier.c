@@ -29,11 +29,12 @@ enum {
 
 /* The connection of an agent. */
 struct post {
-    int fd; /* -1: none. */
+    uint64_t ordered_ms, looked_ms, swept_ms;
+    uint64_t free_ms; /* When nothing last listened on the order's coming_port. */
+    int fd;           /* -1: none. */
+    int error;        /* Of the order. */
     struct table table;
     struct barrier_order order;
-    int error; /* Of that order. */
-    uint64_t ordered_ms, looked_ms, swept_ms, free_ms;
     bool has_complained;
 };
 

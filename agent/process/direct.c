@@ -2,7 +2,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
@@ -17,10 +16,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 
-enum {
-    LOOK_EVERY_MS = 4000, /* For new processes of PostgreSQL and PgBouncer. */
-    BOOT_MS = 3000,       /* For a barrier that has just been started. */
-};
+enum { LOOK_EVERY_MS = 4000 }; /* For new processes of PostgreSQL and PgBouncer. */
 
 static struct {
     struct barrier_order order;
@@ -201,26 +197,4 @@ void direct_obey(const struct agent_config *config, const struct decision *decis
          find_postmaster(config) != direct.order.postmaster)) {
         send_order(config, &decision->server);
     }
-}
-
-void direct_close_before_start(const struct agent_config *config)
-{
-    struct cluster_memory memory;
-    health_read_memory(config, &memory);
-    const char *port = strchr(memory.server, ' ');
-    if (port == NULL || memory.n_peers == 0 || !path_exists(TEXT("%s/standby.signal", config->data_dir))) {
-        return;
-    }
-    const struct barrier_order order = {.rules.action = BARRIER_REFUSE,
-                                        .coming_port = (uint16_t)strtoul(port, NULL, 10)};
-    const uint64_t end_ms = clock_now_ms() + BOOT_MS;
-    const struct port unknown = {0};
-    while (!is_connected() && path_exists(BARRIER_DIRECTORY) && clock_now_ms() < end_ms) {
-        hang_up(&unknown);
-        uv_sleep(10);
-    }
-    if (send(direct.fd, &order, sizeof order, MSG_NOSIGNAL) == sizeof order) {
-        (void)poll(&(struct pollfd){.fd = direct.fd, .events = POLLIN}, 1, BOOT_MS);
-    }
-    hang_up(&unknown);
 }

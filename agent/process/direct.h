@@ -6,9 +6,6 @@
 
 void direct_obey(const struct agent_config *config, const struct decision *decision);
 
-/* Has the port of a standby closed until the agent's next order. That could come after the first clients. */
-void direct_close_before_start(const struct agent_config *config);
-
 /* Does this host have a barrier? The decision then needs samples, and the reports of the other agents. */
 bool direct_is_guarded(void);
 

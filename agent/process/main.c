@@ -15,7 +15,6 @@
 #include "agent/lock.h"
 #include "agent/pooler/undo.h"
 #include "agent/pooler/gate.h"
-#include "agent/process/direct.h"
 #include "agent/process/expiry.h"
 #include "agent/process/operation.h"
 #include "agent/process/parts.h"
@@ -23,6 +22,7 @@
 #include "agent/process/revocations.h"
 #include "agent/process/verbs.h"
 #include "agent/server/planned_stop.h"
+#include "agent/server/server.h"
 #include "agent/server/wal_reader.h"
 #include "agent/supervisor/health_check.h"
 #include "agent/supervisor/requests.h"
@@ -242,7 +242,7 @@ static int serve_unit(int option)
     if (option == 'B') {
         slot_files_hold(&agent.config);
         role_rules_prepare(&agent.config);
-        direct_close_before_start(&agent.config);
+        server_close_port(&agent.config);
         return EXIT_SUCCESS;
     }
     planned_stop_announce(&agent.config);

@@ -54,6 +54,10 @@ void server_start_without_waiting(struct job *job);
 enum start_outcome server_try_start(struct job *job, struct kept_problem *ret_reason);
 void server_start(struct job *job);
 
+/* Before the start of a standby (closed_port.c). The barrier keeps its port closed until the agent's next order, which
+ * could come after the first clients. */
+void server_close_port(const struct agent_config *config);
+
 /* Runs `postgres FIRST… OPTIONS… LAST…` with the server's last options (show.c). Both lists end with NULL. */
 int server_run_postgres(struct job *job, const char *const *first, const char *const *last,
                         struct program *ret_program);

@@ -4,7 +4,6 @@
 #include <unistd.h>
 
 #include "agent/postmaster.h"
-#include "agent/process/direct.h"
 #include "agent/server/journal.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/proof.h"
@@ -66,7 +65,7 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
 {
     struct names options = {0};
     slot_files_hold(job->config);
-    direct_close_before_start(job->config);
+    server_close_port(job->config);
     options_add_last(job->config, job->data, &options);
     options_add(&options, more_options);
     char *quoted = quote_options(job, &options);

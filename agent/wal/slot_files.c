@@ -96,18 +96,19 @@ void slot_files_hold(const struct agent_config *config)
         return;
     }
     health_read_memory(config, &memory);
-    if (memory.n_peers == 0 || !has_agent(config)) {
+    const unsigned n = memory.n_peers;
+    if (n == 0 || !has_agent(config)) {
         return;
     }
-    for (unsigned i = 0; i < memory.n_peers; i++) {
+    for (unsigned i = 0; i < n; i++) {
         before[i] = after[i] = slot_files_read(data, memory.peers[i].name);
     }
-    held_slots_start(after, memory.n_peers);
+    held_slots_start(after, n);
     /* The open ones last: they show that the others are late. */
-    for (unsigned i = 0; i < 2 * memory.n_peers; i++) {
+    for (unsigned i = 0; i < 2 * n; i++) {
         char node[NAME_SIZE];
-        const unsigned at = i % memory.n_peers;
-        if (before[at] != after[at] && (before[at] == SLOT_OPEN) == (i >= memory.n_peers) &&
+        const unsigned at = i % n;
+        if (before[at] != after[at] && (before[at] == SLOT_OPEN) == (i >= n) &&
             !rename_slot(data, slot_node_format(memory.peers[at].name, node), before[at], after[at])) {
             (void)fprintf(stderr, "pgregent-agent: could not hold the slot of %s: %s\n", node,
                           strerror(errno));
