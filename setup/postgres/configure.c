@@ -5,6 +5,7 @@
 #include "base/json_stream.h"
 #include "cluster/declared_files.h"
 #include "cluster/nocancel.h"
+#include "cluster/nocancel.h"
 #include "setup/files/undo.h"
 #include "setup/postgres/client_access.h"
 #include "setup/postgres/exposure.h"
@@ -53,8 +54,9 @@ static bool plan_settings(struct setup *setup)
 static bool is_default_path(const char *name, const char *file)
 {
     bool is_default = text_lists("hba_file,ident_file", name) && *setting_find(file, name) == '\0';
+    const char *others = block_remove(block_remove(file, DECLARED_BLOCK), NOCANCEL_BLOCK);
     for (char **kind = text_split("include,include_dir,include_if_exists", ','); *kind != NULL; kind++) {
-        is_default &= *setting_find(block_remove(file, DECLARED_BLOCK), *kind) == '\0';
+        is_default &= *setting_find(others, *kind) == '\0';
     }
     return is_default;
 }
