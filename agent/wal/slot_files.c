@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <uv.h>
 
+#include "agent/health/health.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
-#include "agent/health/health.h"
 #include "agent/wal/crc32c.h"
 #include "base/container.h"
 #include "cluster/passwords.h"

@@ -33,13 +33,13 @@ struct job {
     uint64_t timeout_ms;     /* From the last progress to that deadline. */
     bool is_joining;         /* `pgregent join` has started it, and shows its standard error (clone.h). */
 
-    json_t *result; /* For the verb to set. */
+    json_t *result;                          /* For the verb to set. */
+    void (*while_starting)(struct job *job); /* Runs often while the server starts, and may fail the job. */
     /* Runs once before a failure is reported. If it fails too, the first failure stands. */
     void (*on_failure)(struct job *job);
-    void (*on_try_later)(struct job *job);   /* Before that, if the failure may pass. It cannot fail. */
-    enum agent_code code;                    /* Of that failure. */
-    void (*while_starting)(struct job *job); /* Runs often while the server starts, and may fail the job. */
-    struct kept_problem problem;             /* Its cause, or else the gravest warning. */
+    void (*on_try_later)(struct job *job); /* Before that, if the failure may pass. It cannot fail. */
+    enum agent_code code;                  /* Of that failure. */
+    struct kept_problem problem;           /* Its cause, or else the gravest warning. */
 
     /* Set by node_locate(). */
     char data[PATH_MAX];  /* data_dir, without links */

@@ -5,7 +5,6 @@
 #include "base/json_stream.h"
 #include "cluster/declared_files.h"
 #include "cluster/nocancel.h"
-#include "cluster/nocancel.h"
 #include "setup/files/undo.h"
 #include "setup/postgres/client_access.h"
 #include "setup/postgres/exposure.h"
