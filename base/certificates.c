@@ -174,19 +174,40 @@ X509 *certificates_renew(const X509 *old, EVP_PKEY *key, EVP_PKEY *ca_key)
     return x;
 }
 
-bool certificates_add_address(X509 *certificate, const char *address)
+static bool add_alternative(GENERAL_NAMES *names, int type, const char *text)
 {
-    if (X509_check_ip_asc(certificate, address, 0) == 1) {
-        return true;
-    }
-    GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
-    GENERAL_NAME *name = a2i_GENERAL_NAME(NULL, NULL, NULL, GEN_IPADD, address, 0);
-    bool is_listed = names != NULL && name != NULL && sk_GENERAL_NAME_push(names, name) > 0;
-    bool is_added =
-        is_listed && X509_add1_ext_i2d(certificate, NID_subject_alt_name, names, 0, X509V3_ADD_REPLACE) == 1;
-    GENERAL_NAME_free(is_listed ? NULL : name);
-    GENERAL_NAMES_free(names);
+    GENERAL_NAME *name = a2i_GENERAL_NAME(NULL, NULL, NULL, type, text, 0);
+    bool is_added = name != NULL && sk_GENERAL_NAME_push(names, name) > 0;
+    GENERAL_NAME_free(is_added ? NULL : name);
     return is_added;
+}
+
+/* The first two are the host's name and its address. */
+static void drop_declared(GENERAL_NAMES *names)
+{
+    for (int i = sk_GENERAL_NAME_num(names) - 1; i >= 2; i--) {
+        const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
+        if (name->type == GEN_DNS && !resolve_is_address(TEXT("%.*s", ASN1_STRING_length(name->d.dNSName),
+                                                              ASN1_STRING_get0_data(name->d.dNSName)), NULL)) {
+            GENERAL_NAME_free(sk_GENERAL_NAME_delete(names, i));
+        }
+    }
+}
+
+bool certificates_add_names(X509 *certificate, const char *address, char *const *declared)
+{
+    GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
+    bool is_done = names != NULL && (address == NULL || X509_check_ip_asc(certificate, address, 0) == 1 ||
+                                     add_alternative(names, GEN_IPADD, address));
+    if (is_done && declared != NULL) {
+        drop_declared(names);
+        for (; is_done && *declared != NULL; declared++) {
+            is_done = add_alternative(names, GEN_DNS, *declared);
+        }
+    }
+    is_done = is_done && X509_add1_ext_i2d(certificate, NID_subject_alt_name, names, 0, X509V3_ADD_REPLACE) == 1;
+    GENERAL_NAMES_free(names);
+    return is_done;
 }
 
 bool certificates_have_address(X509 *certificate, const char *address)

@@ -28,8 +28,9 @@ int certificates_issue_agents(const char *directory, const char *agents, struct 
  * clock says. @ca_key is that of its issuer. NULL on failure. */
 X509 *certificates_renew(const X509 *old, EVP_PKEY *key, EVP_PKEY *ca_key);
 
-/* Adds an IP address to the names of @certificate unless it is among them. It then has to be signed again. */
-bool certificates_add_address(X509 *certificate, const char *address);
+/* Adds the IP @address to the names of a server's @certificate, and puts the DNS names @declared (ended by NULL) in the
+ * place of those that were declared before. Either may be NULL. It then has to be signed again. */
+bool certificates_add_names(X509 *certificate, const char *address, char *const *declared);
 /* Whether this host name or IP address is among its names. */
 bool certificates_have_address(X509 *certificate, const char *address);
 

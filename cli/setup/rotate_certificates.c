@@ -233,7 +233,7 @@ static bool was_interrupted(const struct pass *pass)
 /* A host that stays away must not keep the others from their next rotation. */
 static int begin_rotation(struct pass *pass, struct error *err)
 {
-    if (!was_interrupted(pass)) {
+    if (!was_interrupted(pass) || pass->rotation.cli->options[OPTION_SERVER_NAMES] != NULL) {
         const char *name;
         json_t *host;
         pass->rotation.id = random_hex(ROTATION_ID_BYTES);
@@ -270,8 +270,12 @@ static int rotate(struct cli *cli)
 {
     struct pass pass = {0};
     struct error err = {0};
+    const char *names = cli->options[OPTION_SERVER_NAMES];
     int exit_code;
     if (open_pass(cli, &pass, &err) != ERR_OK) {
+        exit_code = setup_complain(&err);
+    } else if (names != NULL && renewal_declare_names(CA_DIR, names, &err) != ERR_OK) {
+        (void)error_wrap(&err, "--server-names");
         exit_code = setup_complain(&err);
     } else if (begin_rotation(&pass, &err) != ERR_OK || visit_hosts(&pass, &err) != ERR_OK) {
         exit_code = setup_complain_midway(&err, "rotate certificates");

@@ -6,7 +6,8 @@
  *     grant     {"agent.crt": PEM, "ca.crt": PEM}
  *
  * A new certificate is a copy of the old one with another key and other dates, so a request gains no name, address or
- * role. Only the CA adds the virtual address. The id keeps an earlier request from being used again. */
+ * role. Only the CA adds the virtual address and the declared names. The id keeps an earlier request from being used
+ * again. */
 #ifndef SETUP_CREDENTIALS_RENEWAL_H
 #define SETUP_CREDENTIALS_RENEWAL_H
 
@@ -18,6 +19,8 @@
 
 /* Beside a servers' CA that a takeover has made: the CAs from before, which have signed the other hosts. */
 #define FORMER_SERVER_CAS "former.crt"
+/* In the directory of the group's CA, one name in each line. Without it, a renewal keeps the names of the old certificate. */
+#define SERVER_NAMES "server/names"
 
 enum { ROTATION_ID_BYTES = 16 };
 
@@ -64,7 +67,10 @@ int renewal_extend_ca(const char *directory, bool *ret_is_extended, struct error
  * revoked (base/revoked.h). A server certificate from another CA is left out of the grant. */
 int renewal_grant(const char *directory, const char *name, const char *rotation, const json_t *request,
                   enum renewal_kind kind, json_t **ret_grant, struct error *err);
-/* Replaces the member "server.crt" of @files, if it has one, by a copy that also names @address. That may be NULL. */
-int renewal_add_address(const char *directory, json_t *files, const char *address, struct error *err);
+/* Stores the DNS names for the servers' certificates: a @list with commas, or "none". ERR_INVALID. */
+int renewal_declare_names(const char *directory, const char *list, struct error *err);
+/* Replaces the member "server.crt" of @files, if it has one, by a copy that also has those names and @address. That may
+ * be NULL. */
+int renewal_add_names(const char *directory, json_t *files, const char *address, struct error *err);
 
 #endif

@@ -2,8 +2,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/address.h"
 #include "base/certificates.h"
 #include "base/json_stream.h"
+#include "base/resolve.h"
 #include "base/revoked.h"
 #include "base/validity.h"
 #include "setup/credentials/pem.h"
@@ -12,7 +14,7 @@
 #include "setup/host/text.h"
 #include "setup/invitation/bundle.h"
 
-enum { DAY_S = 86400, DUE_S = 1825 * DAY_S };
+enum { DAY_S = 86400, DUE_S = 1825 * DAY_S, NAMES_MOST = 32, DNS_NAME_MOST = 253 };
 
 struct authority {
     X509 *certificate;
@@ -107,17 +109,42 @@ int renewal_extend_ca(const char *directory, bool *ret_is_extended, struct error
     return rv;
 }
 
-int renewal_add_address(const char *directory, json_t *files, const char *address, struct error *err)
+static bool is_dns_name(const char *name)
 {
-    if (address == NULL || json_object_get(files, "server.crt") == NULL) {
+    const char *rest = starts_with(name, "*.") ? name + 2 : name;
+    return strlen(name) <= DNS_NAME_MOST && address_is_host(rest) && !resolve_is_address(rest, NULL) &&
+           strstr(rest, "..") == NULL && !ends_with(rest, ".");
+}
+
+int renewal_declare_names(const char *directory, const char *list, struct error *err)
+{
+    const char *lines = "";
+    char **names = text_split(text_printf("%s,", list), ',');
+    for (size_t i = 0; strcmp(list, "none") != 0 && names[i] != NULL; i++) {
+        const char *name = text_trim(names[i]);
+        if (!is_dns_name(name) || i == NAMES_MOST) {
+            return error_set(err, ERR_INVALID,
+                             "expected up to %d DNS names such as db.example.com, or none, not \"%.64s\"",
+                             NAMES_MOST, name);
+        }
+        lines = text_printf("%s%s\n", lines, name);
+    }
+    return file_put(text_printf("%s/" SERVER_NAMES, directory), lines, (uid_t)-1, (gid_t)-1, 0644, err);
+}
+
+int renewal_add_names(const char *directory, json_t *files, const char *address, struct error *err)
+{
+    const char *path = text_printf("%s/" SERVER_NAMES, directory);
+    char **names = path_exists(path) ? text_split(file_text(path), '\n') : NULL;
+    if ((address == NULL && names == NULL) || json_object_get(files, "server.crt") == NULL) {
         return ERR_OK;
     }
     X509 *certificate = pem_read_certificate(json_text_at(files, "server.crt"));
     struct authority ca;
     int rv = open_authority(text_printf("%s/server", directory), &ca, err);
-    if (rv == ERR_OK && (certificate == NULL || !certificates_add_address(certificate, address) ||
+    if (rv == ERR_OK && (certificate == NULL || !certificates_add_names(certificate, address, names) ||
                          X509_sign(certificate, ca.key, EVP_sha256()) == 0)) {
-        rv = error_set(err, ERR_IO, "could not add %s to the server's certificate", address);
+        rv = error_set(err, ERR_IO, "could not add the names to the server's certificate");
     }
     if (rv == ERR_OK) {
         (void)json_object_set_new(files, "server.crt", json_string(pem_write_certificate(certificate)));

@@ -471,7 +471,7 @@ static void test_server_certificate_gains_the_virtual_address(void **state)
 {
     (void)state;
     json_t *grant = grant_for("db2", FIRST);
-    assert_int_equal(renewal_add_address(ca, grant, "fd00::100", NULL), ERR_OK);
+    assert_int_equal(renewal_add_names(ca, grant, "fd00::100", NULL), ERR_OK);
     assert_int_equal(renewal_install(db2, FIRST, grant, NULL), ERR_OK);
     X509 *server = pem_read_certificate(json_text_at(grant_for("db2", SECOND), "server.crt"));
     X509 *controller = pem_read_certificate(file_text(in(db2, "controller.crt")));
@@ -482,11 +482,53 @@ static void test_server_certificate_gains_the_virtual_address(void **state)
     X509_free(controller);
 }
 
+static X509 *renew_with_names(const char *rotation, const char *list)
+{
+    json_t *grant = grant_for("db2", rotation);
+    assert_int_equal(renewal_declare_names(ca, list, NULL), ERR_OK);
+    assert_int_equal(renewal_add_names(ca, grant, NULL, NULL), ERR_OK);
+    assert_int_equal(renewal_install(db2, rotation, grant, NULL), ERR_OK);
+    return pem_read_certificate(file_text(in(db2, "server.crt")));
+}
+
+static void test_declared_names_replace_those_before(void **state)
+{
+    (void)state;
+    X509 *first = renew_with_names(FIRST, "db.example.com, *.pg.example.com");
+    X509 *second = renew_with_names(SECOND, "orders.example.com");
+    X509 *third = renew_with_names(FIRST, "none");
+    assert_true(certificates_have_address(first, "db.example.com"));
+    assert_true(certificates_have_address(first, "db2.pg.example.com"));
+    assert_false(certificates_have_address(second, "db.example.com"));
+    assert_true(certificates_have_address(second, "orders.example.com"));
+    assert_false(certificates_have_address(third, "orders.example.com"));
+    assert_true(certificates_have_address(third, "db2"));
+    assert_int_equal(X509_check_ip_asc(third, "10.0.0.12", 0), 1);
+    assert_int_equal(X509_check_host(third, "10.0.0.12", 0, 0, NULL), 1); /* For libpq 13 and 14. */
+    X509_free(first);
+    X509_free(second);
+    X509_free(third);
+}
+
+static void test_bad_names_change_nothing(void **state)
+{
+    static const char *const lists[] = {"",     ",",   "a,,b", "10.0.0.1", "::1",    "a b",
+                                        "a\nb", "a.*", "*",    "a..b",     "a.com.", "DNS:a"};
+    (void)state;
+    assert_int_equal(renewal_declare_names(ca, "db.example.com", NULL), ERR_OK);
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        assert_int_equal(renewal_declare_names(ca, lists[i], NULL), ERR_INVALID);
+    }
+    assert_string_equal(file_text(in(ca, SERVER_NAMES)), "db.example.com\n");
+}
+
 int main(int argc, char **argv)
 {
     static const struct CMUnitTest tests[] = {
         TEST(test_all_pairs_are_new_and_other_files_stay),
         TEST(test_server_certificate_gains_the_virtual_address),
+        TEST(test_declared_names_replace_those_before),
+        TEST(test_bad_names_change_nothing),
         TEST(test_host_without_a_controller_gets_none),
         TEST(test_server_certificate_of_the_operator_stays),
         TEST(test_only_roots_key_of_the_host_gets_certificates),
