@@ -6,6 +6,9 @@
 #include "base/error.h"
 #include "base/tls.h"
 
+/* The block (base/block.h) of server-ca.crt that has the CAs of the operator's company. */
+#define COMPANY_BLOCK "company"
+
 /* ca.crt and ca.key in @directory, which is made where it is missing. @group: 12 hexadecimal digits; NULL: a new
  * id. What exists is kept; ERR_REFUSED: it is another group's. ERR_INVALID, ERR_IO. */
 int certificates_make_ca(const char *directory, const char *group, struct error *err);

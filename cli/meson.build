@@ -9,7 +9,7 @@ cli_commands = files('answers.c', 'backups.c',
 
 cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone.c', 'setup/commands.c', 'setup/group.c',
   'setup/host.c', 'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c',
-  'setup/container.c', 'setup/container_port.c',
+  'setup/container.c', 'setup/container_port.c', 'setup/company_host.c', 'setup/company_move.c',
   'setup/rotate_call.c', 'setup/rotate_quorum.c', 'setup/rotate_unit.c',
   'setup/renew_host.c', 'setup/revoke.c', 'setup/site.c', 'setup/vip.c',
   'setup/rotate_certificates.c', 'setup/rotate_host.c', 'setup/regroup.c', 'setup/site_takeover.c')

@@ -21,6 +21,7 @@
     X(LEAVE_OUT, "leave-out", "KEY,...", "go on without these keys of Patroni, which protect data")          \
     X(SERVER_CERT, "server-cert", "FILE", "PostgreSQL's certificate, if the primary has one of your own")    \
     X(SERVER_KEY, "server-key", "FILE", "its key")                                                           \
+    X(SERVER_CA, "server-ca", "FILE|pgregent", "move the servers to certificates from your CA, or back")     \
     X(SERVER_NAMES, "server-names", "NAME,...|none", "DNS names for the servers' certificates from now on")  \
     X(REPLACE_DATA, "replace-data", "", "move the existing data aside, and copy the primary")                \
     X(WITH_CONTROLLER, "with-controller", "", "run a controller here even if the group has three")           \

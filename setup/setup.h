@@ -19,6 +19,7 @@
 #define CA_DIR               ETC_DIR "/ca"
 #define TLS_DIR              ETC_DIR "/tls"
 #define SERVER_CA_FILE       TLS_DIR "/server-ca.crt"
+#define CONTROLLER_SERVER_CA CONTROLLER_HOME "/.postgresql/root.crt" /* Its copy, where libpq looks. */
 #define STATE_FILE           ETC_DIR "/setup.json"
 #define LEAVE_FILE           ETC_DIR "/leave.json" /* While `leave` is under way. */
 #define LEFT_DIR             ETC_DIR ".left"

@@ -1,8 +1,9 @@
 /* Takes a backup, or a survey.
  *
  * To copy the files from a standby, pgBackRest also needs a process on the primary's host, which starts and ends the backup.
- * That is `pgbackrest server`, for as long as the backup runs. Both sides show the certificates of their PostgreSQL, whose
- * keys no controller has. */
+ * That is `pgbackrest server`, for as long as the backup runs. Both sides show pgregent's certificates for their
+ * PostgreSQL, whose keys no controller has. */
+#include <errno.h>
 #include <inttypes.h>
 #include <libgen.h>
 #include <stdlib.h>
@@ -18,6 +19,9 @@
 #include "base/clock.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "base/block.h"
+#include "base/certificates.h"
+#include "agent/files.h"
 
 #define TLS_FILE(job, name) TEXT("%s/" name, dirname(TEXT("%s", (job)->config->tls_cert)))
 
@@ -135,6 +139,26 @@ static _Noreturn void refuse_bad_pages(struct job *job, const char *label, json_
 
 /* --- Backups */
 
+/* pgBackRest admits a peer by its name alone, which a company's CA may also have given to others. */
+static const char *write_own_roots(struct job *job)
+{
+    static char path[PATH_MAX];
+    (void)text_format(path, sizeof path, "%s/" BACKUP_DIRECTORY "/server-ca.crt", job->config->state_dir);
+    char *roots = file_load(TLS_FILE(job, "server-ca.crt"));
+    const struct block company = block_find(roots == NULL ? "" : roots, COMPANY_BLOCK);
+    if (roots != NULL && company.begin != NULL) {
+        (void)memmove(roots + (company.begin - roots), company.after, strlen(company.after) + 1);
+    }
+    const bool is_written = roots != NULL && file_replace(path, roots, false);
+    free(roots);
+    if (!is_written) {
+        job_refuse(
+            job, PROBLEM(.code = "backup_failed",
+                         .message = PHRASE("could not copy server-ca.crt to %s: %s", path, strerror(errno))));
+    }
+    return path;
+}
+
 void take_serve(struct job *job)
 {
     struct repository repository;
@@ -152,7 +176,7 @@ void take_serve(struct job *job)
         ARGUMENTS("server", TEXT("--tls-server-address=%s", json_text_at(job->arguments, "host")),
                   TEXT("--tls-server-port=%d", BACKUP_PORT),
                   TEXT("--tls-server-auth=%s=%s", json_text_at(job->arguments, "client"), repository.stanza),
-                  TEXT("--tls-server-ca-file=%s", TLS_FILE(job, "server-ca.crt")),
+                  TEXT("--tls-server-ca-file=%s", write_own_roots(job)),
                   TEXT("--tls-server-cert-file=%s", TLS_FILE(job, "server.crt")),
                   TEXT("--tls-server-key-file=%s", TLS_FILE(job, "server.key"))),
         &program, failure);
@@ -163,7 +187,7 @@ static void add_primary(struct job *job, const json_t *primary, struct names *ar
 {
     options_add(arguments, ARGUMENTS("--backup-standby", TEXT("--pg2-host=%s", json_text_at(primary, "host")),
                                      "--pg2-host-type=tls", TEXT("--pg2-host-port=%d", BACKUP_PORT),
-                                     TEXT("--pg2-host-ca-file=%s", TLS_FILE(job, "server-ca.crt")),
+                                     TEXT("--pg2-host-ca-file=%s", write_own_roots(job)),
                                      TEXT("--pg2-host-cert-file=%s", TLS_FILE(job, "server.crt")),
                                      TEXT("--pg2-host-key-file=%s", TLS_FILE(job, "server.key")),
                                      TEXT("--pg2-path=%s", json_text_at(primary, "data_dir")),

@@ -106,16 +106,20 @@ const struct command setup_commands[] = {
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .options = OPTIONS(USE(SERVER_NAMES),
-                        USE_AS(SERVE, "renew what is due or left; the unit pgregent-rotation runs this"),
-                        USE(ANSWER)),
+     .options = OPTIONS(
+         USE(SERVER_NAMES), USE(SERVER_CA),
+         USE_AS(SERVER_CERT, "with --server-ca: the path at which each host has its own certificate"),
+         USE(SERVER_KEY), USE_AS(DRY_RUN, "with --server-ca: only check the files on all hosts"), USE(YES),
+         USE_AS(SERVE, "renew what is due or left; the unit pgregent-rotation runs this"), USE(ANSWER)),
      .run = run_rotate_certificates,
      .summary = "give all hosts new certificates and keys",
      .more =
          "Run it as root on the host that has the CA, where you ran \"pgregent init\". It renews those of the\n"
          "controllers, the agents, root, PostgreSQL and PgBouncer, and disconnects no client. A host that is down\n"
          "gets them when it returns, and an interrupted run continues by itself. The old ones stay valid.\n"
-         "It also works if all have expired. That host does the same by itself, five years before they end.",
+         "It also works if all have expired. That host does the same by itself, five years before they end.\n"
+         "With --server-ca it instead moves PostgreSQL and PgBouncer to certificates that you have put on each host.\n"
+         "All hosts must be up for that. It checks the files first, and asks for confirmation on a terminal.",
      .skips_settings = true},
     {.name = "node add",
      .purpose = PURPOSE_SET_UP,

@@ -1,11 +1,12 @@
 /* rotate certificates --answer: root's part on each host, for one message of the CA's host (rotate_certificates.c).
  *
- *     {"inquiry": true}                  answers {"certificates": {"agent.crt": …}}, and changes nothing
+ *     {"inquiry": true}                  answers {"certificates": {"agent.crt": …}, "challenge": …}, and changes nothing
+ *     {"order": …}                       is a step of a move to another CA (company_host.c)
  *     {"rotation": ID}                   answers {"request": …} (setup/credentials/renewal.h)
  *     {"rotation": ID, "grant": …}       installs the certificates, and has the programs load them
  *
  * Once they are loaded, the last two answer {"issued": {"agent": SECONDS, …}}. A failure answers {"problem": …}.
- * The user postgres can send anything here. It names no path, and gets only public keys and certificates. */
+ * The user postgres can send anything here. It chooses no path, and gets only public keys and certificates. */
 #include <string.h>
 
 #include "base/clock.h"
@@ -17,16 +18,21 @@
 #include "setup/pooler/pooler.h"
 #include "setup/postgres/server.h"
 
-#define CONTROLLER_SERVER_CA CONTROLLER_HOME "/.postgresql/root.crt"
-
 enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };
 
-static int reload_server(const struct setup *setup, struct error *err)
+int reload_server(const struct setup *setup, struct error *err)
 {
     const char *data = setup->host.data_dir;
     return PG_CTL(setup, NULL, "status", "-D", data) == ERR_REJECTED
                ? ERR_OK
                : PG_CTL(setup, err, "reload", "-D", data);
+}
+
+int reload_pooler(const struct setup *setup, struct error *err)
+{
+    return setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL
+               ? unit_if_active("reload", "pgbouncer", err)
+               : ERR_OK;
 }
 
 static int update_controllers_copy(struct error *err)
@@ -40,12 +46,10 @@ static int update_controllers_copy(struct error *err)
 /* The agent is last, because it then closes the connection that waits for the answer. */
 static int reload_programs(const struct setup *setup, struct error *err)
 {
-    bool is_pooler_affected =
-        setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL;
     int rv = update_controllers_copy(err);
     rv = rv == ERR_OK ? unit_if_active("reload", "pgregentd", err) : rv;
     rv = rv == ERR_OK && !setup->host.is_witness ? reload_server(setup, err) : rv;
-    rv = rv == ERR_OK && is_pooler_affected ? unit_if_active("reload", "pgbouncer", err) : rv;
+    rv = rv == ERR_OK ? reload_pooler(setup, err) : rv;
     return rv == ERR_OK ? unit_if_active("reload", "pgregent-agent", err) : rv;
 }
 
@@ -92,9 +96,13 @@ static int handle_message(const json_t *message, json_t *answer, struct error *e
     struct setup setup;
     if (is_set(message, "inquiry")) {
         (void)json_object_set(answer, "certificates", renewal_list_certificates(TLS_DIR));
+        put_text(answer, "challenge", company_challenge());
         return ERR_OK;
     }
     int rv = take_host(&setup, err);
+    if (rv == ERR_OK && json_object_get(message, "order") != NULL) {
+        return company_obey(&setup, message, answer, err);
+    }
     if (rv == ERR_OK && renewal_stage(TLS_DIR, rotation) == RENEWAL_DUE) {
         if (grant == NULL) {
             json_t *request;

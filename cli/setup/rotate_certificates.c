@@ -271,9 +271,14 @@ static int rotate(struct cli *cli)
     struct pass pass = {0};
     struct error err = {0};
     const char *names = cli->options[OPTION_SERVER_NAMES];
+    struct company wanted;
     int exit_code;
-    if (open_pass(cli, &pass, &err) != ERR_OK) {
+    if (company_choose(cli, &wanted, &err) != ERR_OK) {
+        exit_code = complain_of(EXIT_USAGE, error_problem(&err));
+    } else if (open_pass(cli, &pass, &err) != ERR_OK) {
         exit_code = setup_complain(&err);
+    } else if (wanted.authorities != NULL) {
+        exit_code = company_move(&pass.rotation, pass.hosts, wanted);
     } else if (names != NULL && renewal_declare_names(CA_DIR, names, &err) != ERR_OK) {
         (void)error_wrap(&err, "--server-names");
         exit_code = setup_complain(&err);

@@ -4,6 +4,7 @@
 
 #include "base/tls.h"
 #include "cli/setup/internal.h"
+#include "setup/credentials/company.h"
 
 /* {"id": ID, "hosts": {"db3": why it failed last, or null if it has not been tried}} */
 #define ROTATION_FILE CA_DIR "/rotation.json"
@@ -70,7 +71,23 @@ enum { ROTATION_RETRY_S = 10, ROTATION_CHECK_S = 3600 };
 /* Returns an exit code, in each of its processes. */
 int serve_rotation(struct cli *cli, rotation_pass pass);
 
+/* --- company_move.c */
+
+/* Reads --server-ca, --server-cert and --server-key. ERR_INVALID. */
+int company_choose(const struct cli *cli, struct company *ret_wanted, struct error *err);
+/* Returns an exit code. */
+int company_move(const struct rotation *rotation, json_t *hosts, struct company wanted);
+
+/* --- company_host.c */
+
+const char *company_challenge(void);
+int company_obey(const struct setup *setup, const json_t *message, json_t *answer, struct error *err);
+
 /* --- renew_host.c */
+
+/* Each does nothing if that program is down. A PgBouncer that uses no file of ours is left alone. */
+int reload_server(const struct setup *setup, struct error *err);
+int reload_pooler(const struct setup *setup, struct error *err);
 
 /* Answers the message on standard input. Returns an exit code. */
 int answer_rotation(void);

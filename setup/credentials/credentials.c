@@ -10,6 +10,7 @@
 #include "base/container.h"
 #include "base/failpoint.h"
 #include "base/passfile.h"
+#include "setup/credentials/company.h"
 #include "setup/credentials/renewal.h"
 #include "setup/host/install_paths.h"
 #include "setup/setup.h"
@@ -86,9 +87,9 @@ int credentials_issue(struct bundle *bundle, struct error *err)
     int rv = take_file(bundle, "ca.crt", CA_DIR "/ca.crt", err);
     rv = rv == ERR_OK ? take_file(bundle, "server-ca.crt", SERVER_CA_DIR "/ca.crt", err) : rv;
     if (rv == ERR_OK) {
-        (void)json_object_set_new(bundle->files, "server-ca.crt",
-                                  json_sprintf("%s%s", bundle_file(bundle, "server-ca.crt"),
-                                               file_text(SERVER_CA_DIR "/" FORMER_SERVER_CAS)));
+        const char *own = text_printf("%s%s", bundle_file(bundle, "server-ca.crt"),
+                                      file_text(SERVER_CA_DIR "/" FORMER_SERVER_CAS));
+        put_text(bundle->files, "server-ca.crt", company_write(own, company_read(file_text(SERVER_CA_FILE))));
     }
     for (const char *const *pair = bundle_pairs; rv == ERR_OK && *pair != NULL; pair++) {
         rv = issue_pair(bundle, *pair, err);
@@ -197,12 +198,11 @@ static int install_for_controller(const struct setup *setup, struct error *err)
     if (rv == ERR_OK && !container_is_here()) { /* There it is the volume, which may have another owner. */
         rv = directory_make(CONTROLLER_HOME, user.uid, user.gid, 0700, err);
     }
-    if (rv == ERR_OK && setup->bundle.verifies) { /* Where libpq looks. */
+    if (rv == ERR_OK && setup->bundle.verifies) {
         rv = directory_make(CONTROLLER_HOME "/.postgresql", user.uid, user.gid, 0700, err);
-        rv = rv == ERR_OK
-                 ? file_put(CONTROLLER_HOME "/.postgresql/root.crt",
-                            bundle_file(&setup->bundle, "server-ca.crt"), user.uid, user.gid, 0644, err)
-                 : rv;
+        rv = rv == ERR_OK ? file_put(CONTROLLER_SERVER_CA, bundle_file(&setup->bundle, "server-ca.crt"),
+                                     user.uid, user.gid, 0644, err)
+                          : rv;
     }
     return rv;
 }

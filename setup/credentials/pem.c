@@ -112,23 +112,18 @@ static STACK_OF(X509) * read_all(const char *text)
 
 const char *pem_keep_certificates(const char *text)
 {
-    STACK_OF(X509) *all = read_all(text);
-    const char *kept = "";
-    for (int i = 0; i < sk_X509_num(all); i++) {
-        kept = text_printf("%s%s", kept, pem_write_certificate(sk_X509_value(all, i)));
-    }
-    sk_X509_pop_free(all, X509_free);
-    return kept;
+    return pem_merge_certificates("", text);
 }
 
-const char *pem_find_flaw(X509 *certificate, const char *authorities)
+static const char *verify(X509 *certificate, STACK_OF(X509) * chain, bool is_server, const char *authorities)
 {
     STACK_OF(X509) *trusted = read_all(authorities);
     X509_STORE_CTX *context = X509_STORE_CTX_new();
     const char *flaw = "out of memory";
-    if (context != NULL && X509_STORE_CTX_init(context, NULL, certificate, NULL) == 1) {
+    if (context != NULL && X509_STORE_CTX_init(context, NULL, certificate, chain) == 1 &&
+        (!is_server || X509_STORE_CTX_set_default(context, "ssl_server") == 1)) {
         X509_STORE_CTX_set0_trusted_stack(context, trusted);
-        X509_STORE_CTX_set_flags(context, X509_V_FLAG_PARTIAL_CHAIN);
+        X509_STORE_CTX_set_flags(context, is_server ? 0 : X509_V_FLAG_PARTIAL_CHAIN);
         flaw = X509_verify_cert(context) == 1
                    ? NULL
                    : X509_verify_cert_error_string(X509_STORE_CTX_get_error(context));
@@ -136,6 +131,27 @@ const char *pem_find_flaw(X509 *certificate, const char *authorities)
     X509_STORE_CTX_free(context);
     sk_X509_pop_free(trusted, X509_free);
     return flaw;
+}
+
+const char *pem_find_flaw(X509 *certificate, const char *authorities)
+{
+    return verify(certificate, NULL, false, authorities);
+}
+
+const char *pem_find_server_flaw(X509 *certificate, STACK_OF(X509) * chain, const char *authorities)
+{
+    return verify(certificate, chain, true, authorities);
+}
+
+const char *pem_merge_certificates(const char *text, const char *more)
+{
+    STACK_OF(X509) *all = read_all(more);
+    for (int i = 0; i < sk_X509_num(all); i++) {
+        const char *next = pem_write_certificate(sk_X509_value(all, i));
+        text = strstr(text, next) != NULL ? text : text_printf("%s%s", text, next);
+    }
+    sk_X509_pop_free(all, X509_free);
+    return text;
 }
 
 int64_t pem_find_end(const char *text, EVP_PKEY *signer)

@@ -13,6 +13,7 @@
 #include "setup/pooler/takeover.h"
 #include "setup/pooler/user.h"
 #include "setup/postgres/server.h"
+#include "setup/credentials/company.h"
 
 int pooler_survey(struct setup *setup, struct error *err)
 {
@@ -65,6 +66,7 @@ int pooler_survey(struct setup *setup, struct error *err)
 static json_t *choose_settings(const struct setup *setup, const char *ini)
 {
     bool is_new = setup->host.pooler == POOLER_NEW, verifies = is_new && setup->bundle.verifies;
+    const struct company company = company_read(company_find_roots(&setup->bundle));
     const struct {
         const char *name, *value;
         bool is_always; /* Also for the operator's PgBouncer, unless that sets it. */
@@ -77,8 +79,8 @@ static json_t *choose_settings(const struct setup *setup, const char *ini)
         {"log_disconnections", "0", false},
         {"auth_type", setup->bundle.client_method, false},
         {"client_tls_sslmode", "require", false},
-        {"client_tls_cert_file", TLS_DIR "/server.crt", false},
-        {"client_tls_key_file", TLS_DIR "/server.key", false},
+        {"client_tls_cert_file", company.cert, false},
+        {"client_tls_key_file", company.key, false},
         /* Otherwise each RELOAD parses the system's CA certificates, and a failover's RESUME waits for that. */
         {"client_tls_ca_file", SERVER_CA_FILE, false},
         {"client_tls_ecdhcurve", "prime256v1", false}, /* PgBouncer would choose the slower secp384r1. */

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -21,8 +22,41 @@ bool has_own_certificate(struct session *session)
                  " AND current_setting('ssl_cert_file') !~ '(snakeoil|/standalone[.]crt$|^" TLS_DIR "/)'");
 }
 
-/* Why PostgreSQL would not start with it; NULL: it would. Run it as the server's user. */
-static const char *find_flaw(const struct setup *setup, struct pair pair)
+/* Before 15, libpq compares an address only with the DNS names. A server that has its own copy uses that. */
+static bool has_old_libpq(const struct setup *setup)
+{
+    return PQlibVersion() < 150000 || (setup->bundle.version < 15 &&
+                                       path_exists(text_printf("%s/../lib/libpq.so.5", setup->host.bin_dir)));
+}
+
+/* Why pgregent's logins, which trust @roots, would refuse what @context presents; NULL: they would not. */
+static const char *find_refusal(const struct setup *setup, SSL_CTX *context, const char *roots)
+{
+    X509 *certificate = SSL_CTX_get0_certificate(context);
+    STACK_OF(X509) *chain = NULL;
+    const char *address = setup->bundle.address;
+    int digest = NID_undef;
+    (void)SSL_CTX_get0_chain_certs(context, &chain);
+    (void)X509_get_signature_info(certificate, &digest, NULL, NULL, NULL);
+    const char *flaw = pem_find_server_flaw(certificate, chain, roots);
+    if (flaw != NULL) {
+        return text_printf("does not verify with the CA: %s", flaw);
+    }
+    if (digest == NID_undef) {
+        return "has a signature with which PostgreSQL cannot do channel binding, such as Ed25519";
+    }
+    if (setup->bundle.verifies && has_old_libpq(setup) &&
+        X509_check_host(certificate, address, 0, 0, NULL) != 1) {
+        return text_printf("lacks the name DNS:%s, which libpq 13 and 14 need to verify this address",
+                           address);
+    }
+    return !setup->bundle.verifies || certificates_have_address(certificate, address)
+               ? NULL
+               : text_printf("lacks the name IP:%s, by which the other hosts verify this server", address);
+}
+
+/* Why PostgreSQL would not start with it, or with @roots, be refused; NULL: all is well. Run it as the server's user. */
+static const char *find_flaw(const struct setup *setup, struct pair pair, const char *roots)
 {
     struct stat key;
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
@@ -41,6 +75,8 @@ static const char *find_flaw(const struct setup *setup, struct pair pair)
     } else if ((key.st_uid != 0 && key.st_uid != setup->postgres.uid) ||
                (key.st_mode & (key.st_uid == 0 ? 0037 : 0077)) != 0) {
         flaw = text_printf("%.150s is open to other users than %s", pair.key, setup->postgres.name);
+    } else if (roots != NULL && (flaw = find_refusal(setup, context, roots)) != NULL) {
+        flaw = text_printf("%.150s %s", pair.cert, flaw);
     }
     SSL_CTX_free(context);
     ERR_clear_error();
@@ -54,33 +90,49 @@ static bool outlasts_setup(const struct setup *setup, const char *path)
            (*path == '/' && !starts_with(path, text_printf("%s/", setup->host.data_dir)));
 }
 
-static int check_given(const struct setup *setup, struct pair pair, struct error *err)
+static int check_pair(const struct setup *setup, struct pair pair, const char *roots, struct error *err)
 {
-    if (setup->bundle.verifies) {
-        return error_report(err, ERR_REFUSED,
-                            PROBLEM(.code = "server_certificate_unusable",
-                                    .message = "the servers of this cluster have certificates "
-                                               "from pgregent's CA, and accept no others",
-                                    .hint = "Leave out --server-cert and --server-key."));
-    }
     if (!outlasts_setup(setup, pair.cert) || !outlasts_setup(setup, pair.key)) {
         return error_report(
             err, ERR_REFUSED,
             PROBLEM(.code = "server_certificate_unusable",
-                    .message = text_printf("the certificate or its key is in %s, which is to be replaced",
-                                           setup->host.data_dir),
+                    .message = text_printf(
+                        "the certificate or its key is in %s, which a copy of the primary replaces",
+                        setup->host.data_dir),
                     .hint = "Put both elsewhere."));
     }
     act_as(&setup->postgres);
-    const char *flaw = find_flaw(setup, pair);
+    const char *flaw = find_flaw(setup, pair, roots);
     act_as(&root_account);
     return flaw == NULL
                ? ERR_OK
                : error_report(err, ERR_REFUSED,
                               PROBLEM(.code = "server_certificate_unusable", .message = flaw,
-                                      .hint = text_printf("PostgreSQL needs a valid certificate that %s can "
-                                                          "read, and its key with that owner and mode 0600.",
-                                                          setup->postgres.name)));
+                                      .hint = text_printf(
+                                          "PostgreSQL needs this host's certificate, followed by any "
+                                          "intermediate CAs, in %.150s, and its key in %.150s. Give the "
+                                          "key to %s, with mode 0600.",
+                                          pair.cert, pair.key, setup->postgres.name)));
+}
+
+int server_tls_check(const struct setup *setup, struct company company, const char *roots, struct error *err)
+{
+    struct setup copy = *setup; /* Any node may be cloned one day. */
+    copy.host.fate = DATA_MISSING;
+    return check_pair(&copy, (struct pair){company.cert, company.key}, roots, err);
+}
+
+static int check_given(const struct setup *setup, struct pair pair, struct error *err)
+{
+    return !setup->bundle.verifies
+               ? check_pair(setup, pair, NULL, err)
+               : error_report(err, ERR_REFUSED,
+                              PROBLEM(.code = "server_certificate_unusable",
+                                      .message = "the servers of this cluster have certificates "
+                                                 "from pgregent's CA, and accept no others",
+                                      .hint =
+                                          "Leave out --server-cert and --server-key. To move the cluster to "
+                                          "your CA, see \"pgregent rotate certificates --help\"."));
 }
 
 /* Which names clients use is not known here, so this finds only what is plainly different. */
@@ -147,9 +199,37 @@ static int find_present(const struct setup *setup, struct pair *ret_pair, struct
     return session_close(&session);
 }
 
+static void choose_pair(struct setup *setup, struct pair pair)
+{
+    put_text(setup->host.settings, "ssl", "on");
+    put_text(setup->host.settings, "ssl_cert_file", pair.cert);
+    put_text(setup->host.settings, "ssl_key_file", pair.key);
+}
+
+/* The cluster has been moved to a company's CA, and every host has its files at the same paths. */
+static int follow_company(struct setup *setup, struct company company, struct pair given, struct error *err)
+{
+    if (given.cert != NULL &&
+        (strcmp(given.cert, company.cert) != 0 || strcmp(given.key, company.key) != 0)) {
+        return error_report(
+            err, ERR_REFUSED,
+            PROBLEM(.code = "server_certificate_unusable",
+                    .message = text_printf("the servers of this cluster use %.150s and %.150s", company.cert,
+                                           company.key),
+                    .hint = "Put this host's files there, and leave out --server-cert and --server-key."));
+    }
+    choose_pair(setup, (struct pair){company.cert, company.key});
+    int rv = server_tls_check(setup, company, company.authorities, err);
+    return rv == ERR_OK ? check_other_files(setup, err) : rv;
+}
+
 int server_tls_survey(struct setup *setup, PGconn *primary, struct error *err)
 {
     struct pair pair = {setup->wishes.server_cert, setup->wishes.server_key};
+    const struct company company = company_read(company_find_roots(&setup->bundle));
+    if (strcmp(company.cert, OWN_SERVER_CERT) != 0) {
+        return follow_company(setup, company, pair, err);
+    }
     bool is_given = pair.cert != NULL;
     int rv = is_given ? check_given(setup, pair, err) : find_present(setup, &pair, err);
     if (rv != ERR_OK) {
@@ -175,10 +255,7 @@ int server_tls_survey(struct setup *setup, PGconn *primary, struct error *err)
         compare_with_primary(setup, pair.cert, primary);
     }
     if (pair.cert == NULL || is_given || setup->host.fate != DATA_KEPT) {
-        pair = pair.cert != NULL ? pair : (struct pair){TLS_DIR "/server.crt", TLS_DIR "/server.key"};
-        (void)json_object_set_new(setup->host.settings, "ssl", json_string("on"));
-        (void)json_object_set_new(setup->host.settings, "ssl_cert_file", json_string_nocheck(pair.cert));
-        (void)json_object_set_new(setup->host.settings, "ssl_key_file", json_string_nocheck(pair.key));
+        choose_pair(setup, pair.cert != NULL ? pair : (struct pair){OWN_SERVER_CERT, OWN_SERVER_KEY});
     }
     return check_other_files(setup, err);
 }

@@ -11,9 +11,9 @@
 #include "setup/files/undo.h"
 #include "setup/host/install_paths.h"
 #include "setup/succession/succession.h"
+#include "setup/credentials/company.h"
 
 #define AGENT_REVOCATIONS "/var/lib/pgregent-agent/revoked"
-#define CONTROLLER_ROOTS  CONTROLLER_HOME "/.postgresql/root.crt"
 
 const char *succession_group_of(const char *certificate)
 {
@@ -73,9 +73,10 @@ static int make_server_ca(const char *draft, const char *old, struct error *err)
     const char *directory = text_printf("%s/server", draft);
     if (!path_exists(text_printf("%s/server/ca.key", old))) {
         int rv = certificates_make_ca(directory, NULL, err);
-        return rv == ERR_OK ? file_put(text_printf("%s/" FORMER_SERVER_CAS, directory),
-                                       file_text(SERVER_CA_FILE), 0, 0, 0644, err)
-                            : rv;
+        return rv == ERR_OK
+                   ? file_put(text_printf("%s/" FORMER_SERVER_CAS, directory),
+                              company_write(file_text(SERVER_CA_FILE), (struct company){0}), 0, 0, 0644, err)
+                   : rv;
     }
     return account_run(&root_account, ARGUMENTS("cp", "-aT", text_printf("%s/server", old), directory), NULL,
                        err);
@@ -116,8 +117,9 @@ int succession_install(struct setup *setup, struct error *err)
     for (size_t i = 0; rv == ERR_OK && i < sizeof names / sizeof names[0]; i++) {
         rv = replace(text_printf(TLS_DIR "/%s", names[i]), bundle_file(bundle, names[i]), err);
     }
-    if (rv == ERR_OK && path_exists(CONTROLLER_ROOTS) && account_find(CONTROLLER_USER, &user)) {
-        rv = file_put(CONTROLLER_ROOTS, bundle_file(bundle, "server-ca.crt"), user.uid, user.gid, 0644, err);
+    if (rv == ERR_OK && path_exists(CONTROLLER_SERVER_CA) && account_find(CONTROLLER_USER, &user)) {
+        rv = file_put(CONTROLLER_SERVER_CA, bundle_file(bundle, "server-ca.crt"), user.uid, user.gid, 0644,
+                      err);
     }
     rv = rv == ERR_OK ? file_put(CLI_FILE, credentials_cli_settings(bundle->endpoints), 0, 0, 0600, err) : rv;
     if (rv == ERR_OK) { /* The state that records this has no keys. */

@@ -200,9 +200,11 @@ static void add_failure(struct action *action)
             "Add a line for every controller to pg_hba.conf, and reload:"
             " host DATABASE @ ADDRESS/32 scram-sha-256. Repeating \"pgregent init\" or \"pgregent join\" on a host puts back all lines of pgregent's roles.");
     } else if (is_login && strstr(err->message, "certificate") != NULL && *err->sqlstate == '\0') {
-        finding_set_fix(finding,
-                        "The server's certificate must be valid, name this address, and be from a CA in"
-                        " ~/.postgresql/root.crt of the controller's user.");
+        finding_set_fix(
+            finding,
+            "The server's certificate must be valid, name this address, and be from a CA in"
+            " ~/.postgresql/root.crt of the controller's user. Put the previous one back and reload. To"
+            " change to another CA, use \"pgregent rotate certificates --server-ca\".");
     } else if (is_login) {
         explain_password(action, finding);
     } else if (is_missing_database) {
