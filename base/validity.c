@@ -1,5 +1,6 @@
 #include "base/validity.h"
 
+#include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <string.h>
 
@@ -12,6 +13,30 @@ bool validity_is_ours(const X509 *certificate)
     char issuer[sizeof TLS_CA_NAME + 1] = "";
     (void)X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, issuer, sizeof issuer);
     return strcmp(issuer, TLS_CA_NAME) == 0;
+}
+
+/* A short-lived certificate is usually renewed when a third of its time is left. */
+static bool is_overdue(const struct tls_identity *it, int64_t now_ms)
+{
+    enum { WARNING_S = 30 * 86400, WARNING_SHARE = 4 };
+    const int64_t left_s = (it->expiry_ms - now_ms) / 1000, lifetime_s = it->expiry_ms / 1000 - it->issued_s;
+    return left_s <= 0 || (left_s < WARNING_S && left_s < lifetime_s / WARNING_SHARE);
+}
+
+int64_t validity_find_overdue(const SSL *ssl, int64_t now_ms, bool *ret_is_own)
+{
+    const STACK_OF(X509) *chain = ssl != NULL ? SSL_get_peer_cert_chain(ssl) : NULL;
+    int64_t first_ms = 0;
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        struct tls_identity it;
+        tls_identity_read(sk_X509_value(chain, i), &it);
+        if (!validity_is_ours(sk_X509_value(chain, i)) && is_overdue(&it, now_ms) &&
+            (first_ms == 0 || it.expiry_ms < first_ms)) {
+            first_ms = it.expiry_ms;
+            *ret_is_own = i == 0;
+        }
+    }
+    return first_ms;
 }
 
 void validity_admit_expired_peers(void)

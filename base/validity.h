@@ -1,12 +1,17 @@
-/* The two exceptions to the dates of certificates. Both exist so that expired ones can be renewed. */
+/* The dates of certificates: when to warn of them, and the two exceptions that let expired ones be renewed. */
 #ifndef BASE_VALIDITY_H
 #define BASE_VALIDITY_H
 
 #include <openssl/types.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Whether a CA that pgregent has created issued it. Such a CA's own certificate counts too. */
 bool validity_is_ours(const X509 *certificate);
+
+/* When the first certificate ends that the peer of @ssl presents, of those from another CA that should have been renewed
+ * by @now_ms. 0: there is none, or @ssl is NULL. @ret_is_own tells the peer's own from a CA in its chain. */
+int64_t validity_find_overdue(const SSL *ssl, int64_t now_ms, bool *ret_is_own);
 
 /* From now on this process accepts peers whose certificates have expired. Only the renewal on the CA's host calls it. */
 void validity_admit_expired_peers(void);

@@ -9,8 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/memory.h"
 #include "base/pg_session.h"
+#include "base/validity.h"
 #include "cluster/probe_role.h"
 #include "controller/act/action/frontend_login.h"
 
@@ -154,6 +156,10 @@ static void on_login(struct pg_session *session, void *data, const struct error 
 {
     struct attempt *attempt = data;
     struct error unsent;
+    if (err == NULL) {
+        attempt->outcome.overdue_ms =
+            validity_find_overdue(pg_session_tls(session), clock_wall_ms(), &(bool){false});
+    }
     int code =
         err != NULL ? err->code : pg_session_query(session, &attempt->query, question, TIMEOUT_MS, on_answer);
     if (code != ERR_OK) {

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/fields.h"
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
@@ -170,6 +171,18 @@ static void report_frontend(const struct core *core, const char *name, const str
     if (outcome->state != PATH_UNTESTABLE) {
         report_gauge(report, "pgregent_frontend_up", "1 if a login through the pooler leads to the primary.",
                      json_pack("{s:s}", "frontend", name), outcome->state == PATH_WORKING);
+    }
+    if (outcome->overdue_ms != 0) {
+        char end[CLOCK_TEXT_SIZE];
+        const struct problem overdue = {
+            .code = "server_certificate_expiring",
+            .subject = name,
+            .message = PHRASE("the certificate of pooler %s, or a CA in its chain, ends at %s", name,
+                              clock_format(outcome->overdue_ms, end, sizeof end)),
+            .hint =
+                "Renew it, and reload the pooler. Clients that verify it cannot connect after that date."};
+        report_finding(report, REPORT_WARNING, overdue);
+        problem_list_add(report->problems, REPORT_WARNING, NULL, overdue);
     }
     if (outcome->state == PATH_WORKING) {
         report_finding(report, REPORT_NOTICE, PROBLEM(.subject = name, .message = message));

@@ -31,8 +31,9 @@ static inline bool path_traps_clients(enum path_state state)
 /* Of one attempt. */
 struct path_outcome {
     enum path_state state;
-    char user[64];    /* The role that logged in; empty: libpq's default. */
-    char detail[640]; /* Empty if it works. */
+    char user[64];      /* The role that logged in; empty: libpq's default. */
+    char detail[640];   /* Empty if it works. */
+    int64_t overdue_ms; /* When its certificate ends, if that should have been renewed; or 0. */
 };
 
 /* Attempts in a row. */
