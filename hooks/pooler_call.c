@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/container.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/pooler_protocol.h"
@@ -116,19 +117,21 @@ static void on_timer(uv_timer_t *timer)
     receive(timer->data);
 }
 
+/* The agent must be able to write the routes: by their group, or in a container as their owner. */
 static int connect_to_agent(const char *routes)
 {
     struct stat file;
     struct sockaddr_un address;
     struct ucred peer;
-    if (stat(routes, &file) != 0 || (file.st_mode & S_IWGRP) == 0) {
+    const bool is_owner = container_is_here();
+    if (stat(routes, &file) != 0 || (!is_owner && (file.st_mode & S_IWGRP) == 0)) {
         return -1;
     }
     const socklen_t length = pooler_address(routes, &address);
     const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0 && (connect(fd, (const struct sockaddr *)&address, length) != 0 ||
                     getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) != 0 ||
-                    peer.gid != file.st_gid)) {
+                    (is_owner ? peer.uid != file.st_uid : peer.gid != file.st_gid))) {
         (void)close(fd);
         return -1;
     }

@@ -17,6 +17,7 @@
 #include "agent/supervisor/install_paths.h"
 #include "agent/supervisor/relay.h"
 #include "agent/supervisor/requests.h"
+#include "agent/supervisor/volume_modes.h"
 #include "base/clock.h"
 #include "base/container.h"
 #include "base/log.h"
@@ -240,6 +241,7 @@ int supervisor_main(void)
     if (!listen_to_signals() || !lock_volume() || !forget_last_run() || !listen_to_requests()) {
         return EXIT_MISCONFIGURED;
     }
+    volume_make_private();
     relay_begin(&supervisor.server_log);
     service_start(&services[SETUP]);
     while (!supervisor.must_stop) {

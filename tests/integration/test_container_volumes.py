@@ -1,6 +1,9 @@
 """Containers with an empty volume, another's volume, or a new address. There is never a second cluster."""
 import json
+import os
 import re
+import stat
+import subprocess
 
 import pytest
 
@@ -127,17 +130,104 @@ def test_each_volume_can_be_lost(compose):
     assert founders(compose) == ["db1"]
 
 
+def expire_certificates(container):
+    container.run("""cd /etc/pgregent; for pair in agent controller operator server; do
+                         ca=ca; [ $pair != server ] || ca=ca/server
+                         openssl x509 -in tls/$pair.crt -x509toreq -key tls/$pair.key -copy_extensions copy |
+                             openssl x509 -req -CA $ca/ca.crt -CAkey $ca/ca.key -copy_extensions copy \\
+                                 -set_serial 1 -days 0 -out old
+                         mv old tls/$pair.crt
+                     done""")
+
+
+def make_directory(path, mode, owner=0):
+    path.mkdir(exist_ok=True)
+    os.chown(path, owner, owner)
+    path.chmod(mode)
+    return path
+
+
+def mode_of(path):
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+@pytest.mark.timeout(1200)
+def test_a_platform_opens_the_volumes_to_a_group_at_each_start(compose):
+    db1, db2, db3 = compose.containers
+    repository = make_directory(compose.lab.directory / "repository", 0o755)
+    for name in ("cluster", "app"):
+        os.chown(compose.secret(name), 0, 2000)
+        compose.secret(name).chmod(0o440)
+    for each in compose.containers:
+        make_directory(each.volume, 0o755)
+        make_directory(each.volume / "lost+found", 0o700)
+        each.mounts = [(repository, "/srv/backups", "rw"),
+                       (make_directory(each.host.directory / "space", 0o755), "/srv/space", "rw")]
+        make_directory(each.host.directory / "space/one", 0o700, 999)
+        each.open_to_group(2000)
+    compose.up()
+    assert compose.wait_healthy() is db1
+    db1.run("""psql -c "CREATE TABLESPACE one LOCATION '/srv/space/one'" -c "CREATE TABLE kept (n int) TABLESPACE one"
+               psql -c "INSERT INTO kept VALUES (1)"
+               pgregent backup setup --repo /srv/backups --yes""")
+    compose.wait_healthy()
+    for each in compose.containers:
+        expire_certificates(each)
+        each.run("echo 'log: {level: debug}' >>/etc/pgregent/agent.yaml")
+
+    compose.stop()
+    shared = make_directory(db3.host.directory / "shared", 0o770, 999)
+    db3.mounts += [(shared, "/var/lib/pgregent/shared", "rw"), (shared, "/var/lib/pgregent/fixed", "ro")]
+    (db3.volume / "link").symlink_to("/srv/space/one")
+    os.lchown(db3.volume / "link", 999, 999)
+    for each in compose.containers:
+        (each.volume / "data/pg_wal").rename(each.host.directory / "space/wal")
+        (each.volume / "data/pg_wal").symlink_to("/srv/space/wal")
+        each.open_to_group(2000)
+    compose.up()
+    primary = compose.wait_healthy()
+    assert all(f"{each.name} has new certificates" in each.log for each in compose.containers)
+    assert [mode_of(db3.volume / name) for name in (".", "lost+found", "data", "data/base/1/PG_VERSION")] == [
+        0o2775, 0o2770, 0o700, 0o660]
+    assert mode_of(shared) == mode_of(db3.host.directory / "space/one") == 0o2770
+
+    client = compose.client()
+    compose.lab.isolate(primary.host)
+    primary.run("psql -c 'SET synchronous_commit = local' -c 'INSERT INTO kept VALUES (2)'")
+    primary.kill()
+    client.wait_write(other_than=primary.address)
+    compose.lab.heal()
+    primary.open_to_group(2000)
+    primary.start()
+    successor = compose.wait_healthy()
+    assert any("rewind.completed" in each.log for each in compose.containers)
+    assert "pooler.steered event=switch" in successor.log  # The controller still hands the routes to the agent.
+    standby = db3 if successor is db2 else db2
+    successor.run(f"pgregent node reclone {standby.name} --yes --wait")
+    compose.wait_healthy()
+    successor.run("pgregent backup now; pgregent backup prove")
+
+    standby.stop()
+    subprocess.run(["chmod", "-R", "a+rX", standby.volume], check=True)
+    standby.mounts.append((standby.volume / "data", "/var/lib/pgregent/data", "rw"))
+    standby.start()
+    assert compose.verdict().sound
+    standby.stop()
+    standby.mounts.pop()
+    mark = len(standby.log)
+    compose.up()
+    assert "container.modes_reset" not in standby.log[mark:]
+    compose.wait_healthy().run("pgregent restore --to latest --force --yes")
+    compose.wait_healthy()
+    for each in compose.containers:
+        assert each.value("SELECT sum(n) FROM kept") == 1 and "container.modes_failed" not in each.log
+
+
 def test_each_container_renews_its_expired_certificates(compose):
     compose.up()
     compose.wait_healthy()
     for container in compose.containers:
-        container.run("""cd /etc/pgregent; for pair in agent controller operator server; do
-                             ca=ca; [ $pair != server ] || ca=ca/server
-                             openssl x509 -in tls/$pair.crt -x509toreq -key tls/$pair.key -copy_extensions copy |
-                                 openssl x509 -req -CA $ca/ca.crt -CAkey $ca/ca.key -copy_extensions copy \\
-                                     -set_serial 1 -days 0 -out old
-                             mv old tls/$pair.crt
-                         done""")
+        expire_certificates(container)
     compose.stop(*compose.containers)
     compose.up()
     compose.wait_healthy()

@@ -39,7 +39,7 @@ DSN = re.search(r"^```\n(host=.*)$", (ROOT / "docs/containers.md").read_text(), 
 DEFAULT_STOP_S = 10
 # A key that the lab does not know would go untested.
 APPLIED = {"environment", "secrets", "stop_grace_period", "healthcheck", "shm_size", "read_only", "tmpfs", "cap_drop",
-           "cap_add", "security_opt", "hostname", "volumes"}
+           "cap_add", "security_opt", "hostname", "volumes", "group_add"}
 IGNORED = {"image", "pull_policy", "restart", "ports", "logging"}
 
 BOOT = """
@@ -74,6 +74,7 @@ class Container(Queries):
         self.host = compose.lab.host(name, address)
         self.volume = self.host.directory / "volume"
         self._place = self.host.directory / "container"
+        self.mounts = []  # Further ones: the source, the path in the container, and "ro" or "rw".
         self._process = self._pid = None
         self._place.mkdir()
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", self._place], check=True)
@@ -105,6 +106,14 @@ class Container(Queries):
         shutil.rmtree(self.volume, ignore_errors=True)
         subprocess.run(["cp", "--archive", f"{self.compose.image.root}{self._mount_point}", self.volume], check=True)
 
+    def open_to_group(self, group):
+        """What Kubernetes does for `fsGroup` before a pod starts."""
+        assert not self.is_running
+        self.service["group_add"] = [str(group)]
+        for path in [self.volume, *(source for source, _, access in self.mounts if access == "rw")]:
+            subprocess.run(f"chgrp -hR {group} . && chmod -R ug+rw . && find . -type d -exec chmod ug+x,g+s {{}} +",
+                           shell=True, cwd=path, check=True)
+
     @property
     def _mount_point(self):
         (volume,) = self.service["volumes"]
@@ -115,7 +124,8 @@ class Container(Queries):
         user, group = config["User"].split(":")
         assert self.service["cap_drop"] == ["ALL"] and self.service["security_opt"] == ["no-new-privileges:true"]
         bounds = ",+".join(["-all", *map(str.lower, self.service["cap_add"])])
-        return ["setpriv", f"--reuid={user}", f"--regid={group}", "--clear-groups", f"--bounding-set={bounds}",
+        groups = f"--groups={','.join(self.service['group_add'])}" if "group_add" in self.service else "--clear-groups"
+        return ["setpriv", f"--reuid={user}", f"--regid={group}", groups, f"--bounding-set={bounds}",
                 "--no-new-privs", "env", "-i", *config["Env"], f"HOSTNAME={self.service['hostname']}",
                 "HOME=/var/lib/pgregent", *(f"{name}={value}" for name, value in self.environment.items())]
 
@@ -126,6 +136,8 @@ class Container(Queries):
         for name in self.service["secrets"]:
             place = f"run/secrets/{name}"
             yield f"mkdir -p run/secrets; touch {place}; mount --bind -o ro {self.compose.secret(name)} {place}"
+        for source, path, access in self.mounts:
+            yield f"mkdir -p .{path}; mount --bind -o {access} {source} .{path}"
         if self.service["read_only"]:
             yield "mount -o remount,bind,ro ."
 
@@ -184,13 +196,16 @@ class Container(Queries):
         self.send(signal.SIGKILL)
         self.wait()
 
+    def command(self, script):
+        return ["nsenter", f"--target={self._pid}", "--mount", "--pid", "--uts", "--ipc", "--net",
+                *self._as_its_user(), "bash", "-ec", script]
+
     def run(self, script, typed="", expect=0):
         """As `docker compose exec`, in a shell. Returns all of its output. @expect None: any exit code."""
         if not self.is_running:
             raise RuntimeError(f"{self.name} does not run: {self.log[-2000:]}")
-        done = subprocess.run(["nsenter", f"--target={self._pid}", "--mount", "--pid", "--uts", "--ipc", "--net",
-                               *self._as_its_user(), "bash", "-ec", script], input=typed, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=180, check=False)
+        done = subprocess.run(self.command(script), input=typed, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, timeout=180, check=False)
         reject_crash(f"{self.name}: {script}", done.returncode, done.stdout)
         if expect not in (None, done.returncode):
             raise CommandFailed(f"{self.name}: {script}: exit code {done.returncode}\n{done.stdout}")
