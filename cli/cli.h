@@ -68,7 +68,9 @@ enum exit_code {
     X(HBA, "hba", "RULE", "a line of pg_hba.conf")                                                           \
     X(IDENT, "ident", "RULE", "a line of pg_ident.conf")                                                     \
     X(FOLLOW, "follow", "", "print events as they happen, until interrupted")                                \
-    X(PORT, "port", "PORT", "the port on 127.0.0.1; default: a free one")                                    \
+    X(PORT, "port", "PORT", "the port to listen on; default: a free one")                                    \
+    X(LISTEN, "listen", "ADDRESS", "the IPv4 address to listen on, or 0.0.0.0 for all; default: 127.0.0.1")  \
+    X(URL, "url", "URL", "where the browser finds the page: http://127.0.0.1:PORT, or https://PROXY")        \
     X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
     BACKUP_OPTION_MAP(X)                                                                                     \
     SETUP_OPTION_MAP(X)

@@ -114,12 +114,13 @@ const struct command operation_commands[] = {
     {.name = "ui",
      .purpose = PURPOSE_LOOK,
      .arguments = "",
-     .options = OPTIONS(USE(PORT), USE(NO_BROWSER)),
+     .options = OPTIONS(USE(PORT), USE(LISTEN), USE(URL), USE(NO_BROWSER)),
      .run = run_ui,
      .summary = "show the clusters in a web browser",
      .more = "Serves the page on 127.0.0.1 until interrupted, and makes its requests with your certificate.\n"
              "Prints an address with a secret token, and opens it if the terminal is on a desktop.\n"
-             "From another machine, forward the port with ssh -L."},
+             "From another machine, forward the port with ssh -L. In a container, pass --listen 0.0.0.0,\n"
+             "and the published port in --url."},
     {.name = "switchover",
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",

@@ -1,8 +1,8 @@
-/* `pgregent ui`: serves the web page on loopback, and makes its API calls with the command line's certificate. */
+/* `pgregent ui`: serves the web page, and makes its API calls with the command line's certificate. */
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <netinet/in.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #include "cli/ui_server.h"
 
-enum { TOKEN_BYTES = 24 };
+enum { TOKEN_BYTES = 24, ORIGIN_MAX = 200 };
 
 extern char **environ;
 
@@ -95,22 +95,43 @@ static int read_port(const char *text, int *ret_port)
     return EXIT_DONE;
 }
 
-/* libwebsockets does not say why it cannot listen. */
-static int try_port(int port)
+/* @ret_origin has ORIGIN_MAX bytes and one more. It stays as it is without @text. */
+static int read_url(const char *text, char *ret_origin)
 {
-    const struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons((uint16_t)port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    if (text == NULL) {
+        return EXIT_DONE;
+    }
+    (void)snprintf(ret_origin, ORIGIN_MAX + 1, "%.*s", (int)strlen(text) - ends_with(text, "/"), text);
+    return strlen(text) <= ORIGIN_MAX && ui_is_safe_origin(ret_origin)
+               ? EXIT_DONE
+               : complain(
+                     EXIT_USAGE,
+                     "--url: expected http://127.0.0.1:PORT, or https://HOST[:PORT] in lower case and without :443, not \"%s\"",
+                     text);
+}
+
+/* libwebsockets does not say why it cannot listen. */
+static int try_port(const char *host, int port)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+    if (inet_pton(AF_INET, host, &address.sin_addr) != 1) {
+        return complain(EXIT_USAGE, "--listen: expected an IPv4 address, not \"%s\"", host);
+    }
     int one = 1, fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     bool is_free = fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one) == 0 &&
                    bind(fd, (const struct sockaddr *)&address, sizeof address) == 0;
-    const char *why = strerror(errno);
+    const int why = errno;
     if (fd >= 0) {
         (void)close(fd);
+    }
+    if (!is_free && why == EADDRNOTAVAIL) {
+        return complain(EXIT_USAGE, "--listen: %s is not an address of this host", host);
     }
     return is_free ? EXIT_DONE
                    : complain_of(EXIT_FAILED,
                                  PROBLEM(.code = "port_in_use",
-                                         .message = PHRASE("could not listen on 127.0.0.1:%d: %s", port, why),
+                                         .message = PHRASE("could not listen on %s:%d: %s", host, port,
+                                                           strerror(why)),
                                          .hint = "Choose another --port, or omit it to get a free one."));
 }
 
@@ -128,7 +149,7 @@ static int try_controllers(struct cli *cli)
     return exit_code;
 }
 
-static void announce(const struct cli *cli, const char *url)
+static void announce(const struct cli *cli, const char *host, const char *url)
 {
     if (cli->output == OUTPUT_JSON) {
         json_t *answer = json_pack("{s:s}", "url", url);
@@ -139,14 +160,21 @@ static void announce(const struct cli *cli, const char *url)
         say_hint(stdout, "Keep this address secret: it acts with your certificate. Press Ctrl-C to stop.");
     }
     (void)fflush(stdout);
+    if (!starts_with(host, "127.")) {
+        say_problem(stderr, "warning",
+                    PROBLEM(.message = PHRASE("the page listens on %s without TLS", host),
+                            .hint = "Publish its port only on 127.0.0.1, or to a proxy that adds TLS."));
+    }
 }
 
 int run_ui(struct cli *cli)
 {
-    char token[2 * TOKEN_BYTES + 1], url[128], launcher[PATH_MAX] = "";
+    char token[2 * TOKEN_BYTES + 1], origin[ORIGIN_MAX + 1] = "", launcher[PATH_MAX] = "";
+    const char *host = cli->options[OPTION_LISTEN] != NULL ? cli->options[OPTION_LISTEN] : "127.0.0.1";
     int port = 0, exit_code = read_port(cli->options[OPTION_PORT], &port);
     (void)signal(SIGPIPE, SIG_IGN);
-    exit_code = exit_code == EXIT_DONE ? try_port(port) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? read_url(cli->options[OPTION_URL], origin) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? try_port(host, port) : exit_code;
     exit_code = exit_code == EXIT_DONE ? try_controllers(cli) : exit_code;
     if (exit_code != EXIT_DONE) {
         return exit_code;
@@ -154,13 +182,15 @@ int run_ui(struct cli *cli)
     if (!make_token(token)) {
         return complain(EXIT_FAILED, "could not get random bytes for the token");
     }
-    server = ui_server_new(cli, port, token);
+    server = ui_server_new(cli, host, port, (struct ui_access){token, *origin != '\0' ? origin : NULL});
     if (server == NULL) {
-        return complain(EXIT_FAILED, "could not start the web server on 127.0.0.1:%d", port);
+        return complain(EXIT_FAILED, "could not start the web server on %s:%d", host, port);
     }
     handle_signals(on_signal);
-    (void)snprintf(url, sizeof url, "http://127.0.0.1:%d/#token=%s", ui_server_port(server), token);
-    announce(cli, url);
+    const char *url = *origin != '\0'
+                          ? PHRASE("%s/#token=%s", origin, token)
+                          : PHRASE("http://127.0.0.1:%d/#token=%s", ui_server_port(server), token);
+    announce(cli, host, url);
     if (cli->options[OPTION_NO_BROWSER] == NULL && is_desktop_terminal()) {
         open_browser(url, launcher, sizeof launcher);
     }

@@ -14,7 +14,14 @@ struct ui_refusal {
     const char *message;
 };
 
+struct ui_access {
+    const char *token;
+    const char *origin; /* Of a published port or a proxy; NULL: none. */
+};
+
+/* Whether a browser would send @text as an Origin, and would not send the token there over a network in clear text. */
+bool ui_is_safe_origin(const char *text);
 bool ui_is_api_path(const char *path);
-struct ui_refusal ui_guard(const struct ui_request *request, const char *token);
+struct ui_refusal ui_guard(const struct ui_request *request, const struct ui_access *access);
 
 #endif

@@ -7,7 +7,6 @@
 #include <sys/socket.h>
 
 #include "base/memory.h"
-#include "cli/ui_guard.h"
 #include "cli/ui_proxy.h"
 #include "web/web.h"
 
@@ -23,7 +22,7 @@ enum {
 struct ui_server {
     struct lws_context *context;
     struct proxy *proxy;
-    const char *token;
+    struct ui_access access;
     struct visit *waiting; /* Those that have a call. */
 };
 
@@ -93,7 +92,7 @@ static struct ui_refusal read_request(const struct ui_server *server, struct lws
                                        .origin = read_header(wsi, WSI_TOKEN_ORIGIN, origin),
                                        .authorization =
                                            read_header(wsi, WSI_TOKEN_HTTP_AUTHORIZATION, authorization)};
-    struct ui_refusal refusal = ui_guard(&request, server->token);
+    struct ui_refusal refusal = ui_guard(&request, &server->access);
     if (refusal.status != 0) {
         return refusal;
     }
@@ -257,15 +256,15 @@ static int on_event(struct lws *wsi, enum lws_callback_reasons reason, void *use
     }
 }
 
-struct ui_server *ui_server_new(const struct cli *cli, int port, const char *token)
+struct ui_server *ui_server_new(const struct cli *cli, const char *address, int port, struct ui_access access)
 {
     static const struct lws_protocols protocols[] = {
         {.name = "http", .callback = on_event, .per_session_data_size = sizeof(struct visit)},
         {.name = NULL}};
     struct ui_server *server = allocate(sizeof *server);
-    *server = (struct ui_server){.token = token, .proxy = proxy_new(cli, ui_server_wake, server)};
+    *server = (struct ui_server){.access = access, .proxy = proxy_new(cli, ui_server_wake, server)};
     const struct lws_context_creation_info info = {
-        .iface = "127.0.0.1",
+        .iface = address,
         .port = port,
         .protocols = protocols,
         .options = LWS_SERVER_OPTION_DISABLE_IPV6 | LWS_SERVER_OPTION_FAIL_UPON_UNABLE_TO_BIND,

@@ -1,13 +1,15 @@
-/* The HTTP server of `pgregent ui`, on 127.0.0.1. */
+/* The HTTP server of `pgregent ui`. */
 #ifndef CLI_UI_SERVER_H
 #define CLI_UI_SERVER_H
 
 #include "cli/cli.h"
+#include "cli/ui_guard.h"
 
 struct ui_server;
 
-/* @port 0: a free one. @cli and @token are borrowed. NULL: it cannot listen there. */
-struct ui_server *ui_server_new(const struct cli *cli, int port, const char *token);
+/* @port 0: a free one. @cli and the texts of @access are borrowed. NULL: it cannot listen there. */
+struct ui_server *ui_server_new(const struct cli *cli, const char *address, int port,
+                                struct ui_access access);
 int ui_server_port(const struct ui_server *server);
 /* Waits for something to do, and does it. false: the server has failed. */
 bool ui_server_serve(struct ui_server *server);

@@ -27,22 +27,23 @@ x-node: &node
   cap_add: [SYS_PTRACE]
   security_opt: ["no-new-privileges:true"]
 
+# Port 6432 is PgBouncer's. Port 8432 is for the web page, while `pgregent ui` runs.
 services:
   db1:
     <<: *node
     hostname: db1
     volumes: ["db1:/var/lib/pgregent"]
-    ports: ["127.0.0.1:6431:6432"]
+    ports: ["127.0.0.1:6431:6432", "127.0.0.1:8441:8432"]
   db2:
     <<: *node
     hostname: db2
     volumes: ["db2:/var/lib/pgregent"]
-    ports: ["127.0.0.1:6432:6432"]
+    ports: ["127.0.0.1:6432:6432", "127.0.0.1:8442:8432"]
   db3:
     <<: *node
     hostname: db3
     volumes: ["db3:/var/lib/pgregent"]
-    ports: ["127.0.0.1:6433:6432"]
+    ports: ["127.0.0.1:6433:6432", "127.0.0.1:8443:8432"]
 
 volumes:
   db1:

@@ -4,11 +4,13 @@ import shutil
 import subprocess
 
 import pytest
+import yaml
 
 from lab import guides, hosts, images, installation
 from lab.containers import DEFAULT_STOP_S, Compose
 from lab.repositories import S3
 from lab.waits import wait_for
+from monitoring.browser import Browser
 
 pytestmark = pytest.mark.needs("image")
 
@@ -69,6 +71,8 @@ def test_the_page(lab):
     for container, mark in zip(compose.containers, marks):
         assert "database system is shut down" in container.log[mark:]
     db1.host.address, db2.host.address, db3.host.address = db2.address, db3.address, db1.address
+    for container, group in zip(compose.containers, (999, 2000, 2000)):
+        container.open_to_group(group)
     compose.enter(up_again)
     client.wait_write()
     verdict = compose.verdict()
@@ -198,6 +202,36 @@ def test_backups_outlive_all_volumes(lab):
     db3.start()
     wait_rows(50)
     assert "another cluster" not in db3.log
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.on_request
+def test_the_web_page_opens_through_a_published_port(lab):
+    compose = Compose(lab)
+    db1, outside = compose["db1"], compose.application
+    compose.up()
+    assert compose.wait_healthy() is db1
+    (shown,) = guides.fenced("containers.md", "Open the web page", "yaml")
+    assert yaml.safe_load(shown)["ports"] == db1.service["ports"]
+    address, published, inner = db1.service["ports"][-1].split(":")
+    outside.start(["socat", f"TCP-LISTEN:{published},bind={address},fork,reuseaddr", f"TCP:{db1.address}:{inner}"],
+                  log="proxy")  # As Docker's.
+    (command,) = guides.blocks("containers.md", "Open the web page")
+    db1.host.start(db1.command(command.removeprefix("docker compose exec db1 ")), log="ui")
+    log = db1.host.directory / "ui.log"
+    wait_for(lambda: "proxy that adds TLS" in log.read_text(), "the address and the warning")
+    guides.check_output(*guides.outputs("containers.md", "Open the web page"), log.read_text())
+
+    browser = Browser(outside)
+    url, token = re.search(r"(http://\S+)/#token=(\w+)", log.read_text()).groups()
+    browser.open(f"{url}/#token={token}")
+    browser.wait_text("body", "db3")
+    assert browser.execute_async_script("""import("/api.js").then((api) => api.post("/v1/clusters/main/pause",
+        {reason: "from outside"})).then(() => "done", (error) => error.message).then(arguments[0])""") == "done"
+    assert "from outside" in db1.run("pgregent status", expect=None)
+    browser.open(f"http://db1:{inner}/#token={token}")
+    browser.wait_text("body", "page_access_refused")
+    browser.quit()
 
 
 def pid_of(container, name):
