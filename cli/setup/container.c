@@ -178,6 +178,7 @@ static int enter_service(struct cli *cli, const struct container *container, str
     if (plan_step(setup, &policy_step)) { /* The volume of an earlier release works without it too. */
         (void)setup_run_step(setup, &policy_step, NULL);
     }
+    (void)renew_container(cli, container);   /* A new member's certificate gets its declared names. */
     (void)list_controllers(container, NULL); /* The disk may be full. */
     (void)unlink(CONTAINER_WAITING);
     return file_put(CONTAINER_READY, "", 0, 0, 0644, err);

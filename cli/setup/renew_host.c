@@ -137,15 +137,19 @@ int answer_rotation(void)
 
 #define LOCAL_ROTATION "00000000000000000000000000000000"
 
-static int install_locally(const char *name, struct error *err)
+/* The stored names tell which the certificate has, so they are written last. */
+static int install_locally(const struct container *container, struct error *err)
 {
+    const char *name = container->name;
     json_t *request, *grant;
     bool is_extended;
     int rv = renewal_extend_ca(CA_DIR, &is_extended, err);
     rv = rv == ERR_OK ? renewal_extend_ca(CA_DIR "/server", &is_extended, err) : rv;
     rv = rv == ERR_OK ? renewal_request(TLS_DIR, LOCAL_ROTATION, &request, err) : rv;
     rv = rv == ERR_OK ? renewal_grant(CA_DIR, name, LOCAL_ROTATION, request, RENEWAL_LOCAL, &grant, err) : rv;
+    rv = rv == ERR_OK ? renewal_add_names(CA_DIR, grant, NULL, container->server_names, err) : rv;
     rv = rv == ERR_OK ? renewal_install(TLS_DIR, LOCAL_ROTATION, grant, err) : rv;
+    rv = rv == ERR_OK ? renewal_declare_names(CA_DIR, container->server_names, err) : rv;
     if (rv == ERR_OK) {
         say("%s has new certificates\n", name);
     }
@@ -161,7 +165,9 @@ int renew_container(struct cli *cli, const struct container *container)
     if (setup_load(&setup, NULL) != ERR_OK || !setup_has_done(&setup, credentials_step.name)) {
         return EXIT_DONE;
     }
-    int rv = renewal_is_due_here(CA_DIR, TLS_DIR) ? install_locally(container->name, &err) : ERR_OK;
+    bool is_due = renewal_is_due_here(CA_DIR, TLS_DIR) ||
+                  strcmp(file_text(CA_DIR "/" SERVER_NAMES), container->server_names) != 0;
+    int rv = is_due ? install_locally(container, &err) : ERR_OK;
     rv = rv == ERR_OK ? load_installed(&setup, LOCAL_ROTATION, &err) : rv;
     if (rv != ERR_OK) {
         (void)error_wrap(&err, "could not renew the certificates");

@@ -38,6 +38,7 @@
 struct pass {
     struct rotation rotation;
     struct setup setup;
+    const char *names; /* New ones for the servers' certificates; or NULL. */
     bool is_unattended;
     json_t *hosts;            /* Those that the cluster has now. */
     json_t *left;             /* As in the file. */
@@ -233,7 +234,7 @@ static bool was_interrupted(const struct pass *pass)
 /* A host that stays away must not keep the others from their next rotation. */
 static int begin_rotation(struct pass *pass, struct error *err)
 {
-    if (!was_interrupted(pass) || pass->rotation.cli->options[OPTION_SERVER_NAMES] != NULL) {
+    if (!was_interrupted(pass) || pass->names != NULL) {
         const char *name;
         json_t *host;
         pass->rotation.id = random_hex(ROTATION_ID_BYTES);
@@ -245,7 +246,8 @@ static int begin_rotation(struct pass *pass, struct error *err)
     } else if (pass->rotation.cli->output == OUTPUT_TEXT) {
         say("continuing the interrupted rotation with %s\n", text_list_keys(pass->left));
     }
-    int rv = save_rotation(pass, err);
+    int rv = pass->names != NULL ? renewal_declare_names(CA_DIR, pass->names, err) : ERR_OK;
+    rv = rv == ERR_OK ? save_rotation(pass, err) : rv;
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", UNIT) : rv;
 }
 
@@ -275,13 +277,12 @@ static int rotate(struct cli *cli)
     int exit_code;
     if (company_choose(cli, &wanted, &err) != ERR_OK) {
         exit_code = complain_of(EXIT_USAGE, error_problem(&err));
+    } else if (names != NULL && renewal_parse_names(names, &pass.names, &err) != ERR_OK) {
+        exit_code = complain(EXIT_USAGE, "--server-names: %s", err.message);
     } else if (open_pass(cli, &pass, &err) != ERR_OK) {
         exit_code = setup_complain(&err);
     } else if (wanted.authorities != NULL) {
         exit_code = company_move(&pass.rotation, pass.hosts, wanted);
-    } else if (names != NULL && renewal_declare_names(CA_DIR, names, &err) != ERR_OK) {
-        (void)error_wrap(&err, "--server-names");
-        exit_code = setup_complain(&err);
     } else if (begin_rotation(&pass, &err) != ERR_OK || visit_hosts(&pass, &err) != ERR_OK) {
         exit_code = setup_complain_midway(&err, "rotate certificates");
     } else {

@@ -187,7 +187,8 @@ static int sign_request(const struct rotation *rotation, const char *name, const
 {
     int64_t until_s = revoked_until_s(name);
     int rv = renewal_grant(CA_DIR, name, rotation->id, request, RENEWAL_FULL, ret_grant, err);
-    rv = rv == ERR_OK ? renewal_add_names(CA_DIR, *ret_grant, rotation->vip, err) : rv;
+    rv = rv == ERR_OK ? renewal_add_names(CA_DIR, *ret_grant, rotation->vip, renewal_find_names(CA_DIR), err)
+                      : rv;
     rv = rv == ERR_OK ? read_revocations(rotation->cli, err) : rv;
     return rv != ERR_OK || revoked_until_s(name) == until_s
                ? rv

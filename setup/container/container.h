@@ -15,6 +15,7 @@ struct container {
     const char *cluster;
     const char *peers; /* DNS names, separated by commas. Only the first may found the cluster. */
     const char *secret;
+    const char *server_names; /* For its certificate, as renewal_parse_names() gives them. */
     const char *application, *application_password_file; /* NULL: none. */
 };
 

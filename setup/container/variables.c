@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "setup/container/container.h"
+#include "setup/credentials/renewal.h"
 #include "setup/host/network.h"
 
 #define SECRET_FILE "/run/secrets/pgregent"
@@ -114,6 +115,11 @@ int container_read(struct container *ret_container, struct error *err)
         return refuse(
             text_printf("PGREGENT_CLUSTER: \"%.80s\" cannot name a cluster", ret_container->cluster),
             "Use up to 40 of a-z, 0-9, _ and -.", err);
+    }
+    struct error why;
+    if (renewal_parse_names(read_variable("PGREGENT_SERVER_NAMES", "none"), &ret_container->server_names,
+                            &why) != ERR_OK) {
+        return refuse(text_printf("PGREGENT_SERVER_NAMES: %s", why.message), NULL, err);
     }
     int rv = container_parse_peers(read_variable("PGREGENT_PEERS", ""), read_variable("PGREGENT_NAME", host),
                                    ret_container, err);

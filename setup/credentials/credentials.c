@@ -94,7 +94,9 @@ int credentials_issue(struct bundle *bundle, struct error *err)
     for (const char *const *pair = bundle_pairs; rv == ERR_OK && *pair != NULL; pair++) {
         rv = issue_pair(bundle, *pair, err);
     }
-    return rv == ERR_OK ? renewal_add_names(CA_DIR, bundle->files, bundle->vip, err) : rv;
+    return rv == ERR_OK
+               ? renewal_add_names(CA_DIR, bundle->files, bundle->vip, renewal_find_names(CA_DIR), err)
+               : rv;
 }
 
 int credentials_share_ca(struct bundle *bundle, struct error *err)

@@ -67,10 +67,14 @@ int renewal_extend_ca(const char *directory, bool *ret_is_extended, struct error
  * revoked (base/revoked.h). A server certificate from another CA is left out of the grant. */
 int renewal_grant(const char *directory, const char *name, const char *rotation, const json_t *request,
                   enum renewal_kind kind, json_t **ret_grant, struct error *err);
-/* Stores the DNS names for the servers' certificates: a @list with commas, or "none". ERR_INVALID. */
-int renewal_declare_names(const char *directory, const char *list, struct error *err);
-/* Replaces the member "server.crt" of @files, if it has one, by a copy that also has those names and @address. That may
- * be NULL. */
-int renewal_add_names(const char *directory, json_t *files, const char *address, struct error *err);
+/* DNS names for the servers' certificates, from a @list with commas, or "none". ERR_INVALID. */
+int renewal_parse_names(const char *list, const char **ret_lines, struct error *err);
+int renewal_declare_names(const char *directory, const char *lines, struct error *err);
+/* Those that were declared last; NULL: none ever were. */
+const char *renewal_find_names(const char *directory);
+/* Replaces the member "server.crt" of @files, if it has one, by a copy that also names @address, and has the names in
+ * @lines instead of those that were declared before. Either may be NULL. */
+int renewal_add_names(const char *directory, json_t *files, const char *address, const char *lines,
+                      struct error *err);
 
 #endif

@@ -116,9 +116,9 @@ static bool is_dns_name(const char *name)
            strstr(rest, "..") == NULL && !ends_with(rest, ".");
 }
 
-int renewal_declare_names(const char *directory, const char *list, struct error *err)
+int renewal_parse_names(const char *list, const char **ret_lines, struct error *err)
 {
-    const char *lines = "";
+    *ret_lines = "";
     char **names = text_split(text_printf("%s,", list), ',');
     for (size_t i = 0; strcmp(list, "none") != 0 && names[i] != NULL; i++) {
         const char *name = text_trim(names[i]);
@@ -127,15 +127,26 @@ int renewal_declare_names(const char *directory, const char *list, struct error 
                              "expected up to %d DNS names such as db.example.com, or none, not \"%.64s\"",
                              NAMES_MOST, name);
         }
-        lines = text_printf("%s%s\n", lines, name);
+        *ret_lines = text_printf("%s%s\n", *ret_lines, name);
     }
+    return ERR_OK;
+}
+
+int renewal_declare_names(const char *directory, const char *lines, struct error *err)
+{
     return file_put(text_printf("%s/" SERVER_NAMES, directory), lines, (uid_t)-1, (gid_t)-1, 0644, err);
 }
 
-int renewal_add_names(const char *directory, json_t *files, const char *address, struct error *err)
+const char *renewal_find_names(const char *directory)
 {
-    const char *path = text_printf("%s/" SERVER_NAMES, directory);
-    char **names = path_exists(path) ? text_split(file_text(path), '\n') : NULL;
+    const char *lines;
+    return file_get(text_printf("%s/" SERVER_NAMES, directory), &lines, NULL) == ERR_OK ? lines : NULL;
+}
+
+int renewal_add_names(const char *directory, json_t *files, const char *address, const char *lines,
+                      struct error *err)
+{
+    char **names = lines != NULL ? text_split(lines, '\n') : NULL;
     if ((address == NULL && names == NULL) || json_object_get(files, "server.crt") == NULL) {
         return ERR_OK;
     }

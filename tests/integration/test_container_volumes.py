@@ -223,6 +223,27 @@ def test_a_platform_opens_the_volumes_to_a_group_at_each_start(compose):
         assert each.value("SELECT sum(n) FROM kept") == 1 and "container.modes_failed" not in each.log
 
 
+def test_certificates_have_the_declared_names(compose):
+    db1, db2, _ = compose.containers
+
+    def list_names(container):
+        return {name for port in (5432, 6432) for name in re.findall(r"DNS:([\w.]+)", container.run(
+            f"openssl s_client -connect 127.0.0.1:{port} -starttls postgres </dev/null 2>/dev/null"
+            " | openssl x509 -noout -ext subjectAltName"))}
+
+    for container in compose.containers:
+        container.environment["PGREGENT_SERVER_NAMES"] = "db.example.com,localhost"
+    compose.up()
+    compose.wait_healthy()
+    for container in compose.containers:
+        assert list_names(container) == {container.name, "db.example.com", "localhost"}
+    db2.stop()
+    db2.environment["PGREGENT_SERVER_NAMES"] = "other.example.com"
+    compose.up()
+    assert compose.wait_healthy() is db1
+    assert list_names(db2) == {"db2", "other.example.com"}
+
+
 def test_each_container_renews_its_expired_certificates(compose):
     compose.up()
     compose.wait_healthy()

@@ -471,7 +471,7 @@ static void test_server_certificate_gains_the_virtual_address(void **state)
 {
     (void)state;
     json_t *grant = grant_for("db2", FIRST);
-    assert_int_equal(renewal_add_names(ca, grant, "fd00::100", NULL), ERR_OK);
+    assert_int_equal(renewal_add_names(ca, grant, "fd00::100", NULL, NULL), ERR_OK);
     assert_int_equal(renewal_install(db2, FIRST, grant, NULL), ERR_OK);
     X509 *server = pem_read_certificate(json_text_at(grant_for("db2", SECOND), "server.crt"));
     X509 *controller = pem_read_certificate(file_text(in(db2, "controller.crt")));
@@ -485,8 +485,10 @@ static void test_server_certificate_gains_the_virtual_address(void **state)
 static X509 *renew_with_names(const char *rotation, const char *list)
 {
     json_t *grant = grant_for("db2", rotation);
-    assert_int_equal(renewal_declare_names(ca, list, NULL), ERR_OK);
-    assert_int_equal(renewal_add_names(ca, grant, NULL, NULL), ERR_OK);
+    const char *lines;
+    assert_int_equal(renewal_parse_names(list, &lines, NULL), ERR_OK);
+    assert_int_equal(renewal_declare_names(ca, lines, NULL), ERR_OK);
+    assert_int_equal(renewal_add_names(ca, grant, NULL, renewal_find_names(ca), NULL), ERR_OK);
     assert_int_equal(renewal_install(db2, rotation, grant, NULL), ERR_OK);
     return pem_read_certificate(file_text(in(db2, "server.crt")));
 }
@@ -510,16 +512,14 @@ static void test_declared_names_replace_those_before(void **state)
     X509_free(third);
 }
 
-static void test_bad_names_change_nothing(void **state)
+static void test_bad_names_are_refused(void **state)
 {
     static const char *const lists[] = {"",     ",",   "a,,b", "10.0.0.1", "::1",    "a b",
                                         "a\nb", "a.*", "*",    "a..b",     "a.com.", "DNS:a"};
     (void)state;
-    assert_int_equal(renewal_declare_names(ca, "db.example.com", NULL), ERR_OK);
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
-        assert_int_equal(renewal_declare_names(ca, lists[i], NULL), ERR_INVALID);
+        assert_int_equal(renewal_parse_names(lists[i], &(const char *){0}, NULL), ERR_INVALID);
     }
-    assert_string_equal(file_text(in(ca, SERVER_NAMES)), "db.example.com\n");
 }
 
 int main(int argc, char **argv)
@@ -528,7 +528,7 @@ int main(int argc, char **argv)
         TEST(test_all_pairs_are_new_and_other_files_stay),
         TEST(test_server_certificate_gains_the_virtual_address),
         TEST(test_declared_names_replace_those_before),
-        TEST(test_bad_names_change_nothing),
+        TEST(test_bad_names_are_refused),
         TEST(test_host_without_a_controller_gets_none),
         TEST(test_server_certificate_of_the_operator_stays),
         TEST(test_only_roots_key_of_the_host_gets_certificates),
