@@ -6,6 +6,7 @@
 #include "base/scram.h"
 #include "cluster/admission.h"
 #include "setup/container/container.h"
+#include "setup/credentials/company.h"
 #include "setup/credentials/pem.h"
 #include "setup/credentials/renewal.h"
 #include "setup/credentials/verifier.h"
@@ -111,6 +112,17 @@ static void check_renewal(const char *text)
     assert(strcmp(pem_update_authority(text, text), text) == 0 || strstr(text, "-----BEGIN") != NULL);
 }
 
+/* A path stays on its line, and writing a block loses none of pgregent's own CAs. */
+static void check_company(const char *text)
+{
+    const struct company company = company_read(text), none = {0};
+    const char *own = company_write(text, none), *lines;
+    assert(strchr(company.cert, '\n') == NULL && strchr(company.key, '\n') == NULL);
+    assert(strstr(own, "pgregent company") != NULL ||
+           strcmp(company_write(company_write(own, company), none), own) == 0);
+    assert(renewal_parse_names(text, &lines, NULL) != ERR_OK || strpbrk(lines, " ,:") == NULL);
+}
+
 /* A container's address goes into configuration files, and only its equal can let it found a cluster. */
 static void check_container(const char *text)
 {
@@ -135,6 +147,7 @@ void fuzz_setup(const uint8_t *bytes, size_t length)
     check_console(text);
     check_bundle(text);
     check_renewal(text);
+    check_company(text);
     check_ini(text);
     check_undo(text);
     check_admission(text);

@@ -136,6 +136,7 @@ def test_postgres_cannot_forge_or_repeat_an_order(lab):
     assert db2.run(f"cat {ROOTS}") == before
 
 
+@pytest.mark.sanitized
 @pytest.mark.on_request
 @pytest.mark.timeout(600)
 def test_cluster_fails_over_wherever_a_move_dies(lab):
@@ -201,7 +202,7 @@ def test_backups_rotation_join_and_leave_keep_to_the_company(lab):
 
     site.set_up()
     site.cli("backup now")
-    assert site.backups()[-1]["node"] != "db1"  # So the primary's host has served pgBackRest.
+    assert site.status()["backups"]["last"]["backup"]["node"] != "db1"  # So the primary's host has served pgBackRest.
     assert db1.run("cat /var/lib/pgregent-agent/backup/server-ca.crt") == copy_own_root(site).read_text()
 
     db4, token = add_host(site)
