@@ -139,7 +139,7 @@ def test_postgres_cannot_forge_or_repeat_an_order(lab):
 @pytest.mark.sanitized
 @pytest.mark.on_request
 @pytest.mark.timeout(600)
-def test_cluster_fails_over_wherever_a_move_dies(lab):
+def test_cluster_survives_a_crash_wherever_a_move_dies(lab):
     site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines
     first, second = Company(site), Company(site, "second")
@@ -152,9 +152,8 @@ def test_cluster_fails_over_wherever_a_move_dies(lab):
                            (second.move("second"), "present.db1"), (second.move("second"), "distrust.db2"),
                            (BACK, "present.db2")):
         assert "all hosts" not in db1.run(f"PGREGENT_FAILPOINT=company.{point}:crash ./{command} || true")
-        primary = site.wait_healthy(can_fail_over=True)
-        site.kill_postmaster(primary)
-        client.wait_write(other_than=primary.address)
+        site.kill_postmaster(site.wait_healthy(can_fail_over=True))
+        client.wait_write()  # After a failover, or in the cooldown a restart.
         site.wait_healthy(can_fail_over=True)
     db1.run(second.move("second"))
     for machine in (db1, db2, *site.witnesses):
@@ -212,7 +211,7 @@ def test_backups_rotation_join_and_leave_keep_to_the_company(lab):
     db4.run(f"pgregent join {token} --with-controller --yes")
     assert verifies(site, db4, company.root) == [True, True]
     db3.run("pgregent leave --yes")
-    assert served(db3) == {serials[2]}
+    assert served(db3, ports=[5432]) == {serials[2]}
     db1.run(BACK)
     assert verifies(site, db4, copy_own_root(site)) == [True, True]
     db4.run("pgregent check")

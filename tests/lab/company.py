@@ -62,6 +62,6 @@ def copy_own_root(site):
     return path
 
 
-def served(machine):
+def served(machine, ports=(5432, 6432)):
     return {machine.run(f"openssl s_client -connect {machine.address}:{port} -starttls postgres </dev/null 2>/dev/null"
-                        " | openssl x509 -noout -serial") for port in (5432, 6432)}
+                        " | openssl x509 -noout -serial") for port in ports}
