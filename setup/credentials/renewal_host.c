@@ -1,8 +1,11 @@
 /* A host's side of a renewal. Its state is a file among the certificates, so that one rename changes both. */
 #define _GNU_SOURCE /* NOLINT: for renameat2(). */
+#include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/failpoint.h"
 #include "base/json_stream.h"
@@ -178,12 +181,93 @@ static mode_t choose_mode(const char *name, const struct stat *old)
     return old->st_mode & (strcmp(name, "server.key") == 0 && old->st_uid != 0 ? 0600 : 0664);
 }
 
+/* --- Some file systems cannot exchange two directories. There each file becomes a symbolic link to itself by way of
+ * SWITCH_NAME in the draft, that link is turned to the new files, and the files take their places. Only the turn changes
+ * what a reader finds, so the process may die at any point. */
+
+#define SWITCH_NAME "pgregent-current"
+#define OLD_NAME    "pgregent-old"
+
+static int link_to_file(const char *target, const char *path)
+{
+    return linkat(AT_FDCWD, target, AT_FDCWD, path, AT_SYMLINK_FOLLOW);
+}
+
+static int put_link(int (*make)(const char *, const char *), const char *target, const char *path,
+                    struct error *err)
+{
+    (void)unlink(draft_of(path));
+    if (make(target, draft_of(path)) != 0 || rename(draft_of(path), path) != 0) {
+        return path_error(err, "replace", path);
+    }
+    return directory_sync(path_parent(path), err);
+}
+
+static const char *by_switch(const char *directory, const char *name)
+{
+    return text_printf("%s/" SWITCH_NAME "/%s", draft_of(directory), name);
+}
+
+/* Replaces each such link by the file that it leads to. */
+static int resolve_links(const char *directory, struct error *err)
+{
+    int rv = ERR_OK;
+    for (char **name = list_directory(directory); rv == ERR_OK && *name != NULL; name++) {
+        const char *path = text_printf("%s/%s", directory, *name);
+        char target[PATH_MAX] = "";
+        if (readlink(path, target, sizeof target - 1) > 0 &&
+            strcmp(target, by_switch(directory, *name)) == 0) {
+            rv = put_link(link_to_file, target, path, err);
+        }
+    }
+    return rv;
+}
+
+static int switch_by_links(const char *directory, json_t *files, struct error *err)
+{
+    const char *old = text_printf("%s/" OLD_NAME, draft_of(directory)), *name;
+    const char *current = text_printf("%s/" SWITCH_NAME, draft_of(directory));
+    json_t *text;
+    (void)json_object_set_new(files, STATE_NAME, json_null());
+    int rv = mkdir(old, 0700) == 0 && chmod(old, 0755) == 0 ? directory_sync(path_parent(directory), err)
+                                                            : path_error(err, "create", old);
+    rv = rv == ERR_OK ? put_link(symlink, OLD_NAME, current, err) : rv;
+    json_object_foreach(files, name, text)
+    {
+        const char *path = text_printf("%s/%s", directory, name);
+        rv = rv == ERR_OK ? put_link(link_to_file, path, text_printf("%s/%s", old, name), err) : rv;
+        rv = rv == ERR_OK ? put_link(symlink, by_switch(directory, name), path, err) : rv;
+    }
+    rv = rv == ERR_OK ? put_link(symlink, ".", current, err) : rv;
+    return rv == ERR_OK ? resolve_links(directory, err) : rv;
+}
+
+static int switch_to_draft(const char *directory, json_t *files, struct error *err)
+{
+    if (!FAILPOINT("renewal.drafted") &&
+        renameat2(AT_FDCWD, draft_of(directory), AT_FDCWD, directory, RENAME_EXCHANGE) == 0) {
+        return ERR_OK;
+    }
+    return errno == EINVAL || errno == ENOSYS || errno == EOPNOTSUPP ? switch_by_links(directory, files, err)
+                                                                     : path_error(err, "replace", directory);
+}
+
+static int remove_draft(const char *directory, struct error *err)
+{
+    int rv = resolve_links(directory, err);
+    rv = rv == ERR_OK ? directory_sync(directory, err)
+                      : rv; /* The process that resolved them may have died. */
+    return rv == ERR_OK ? tree_remove_as(&root_account, draft_of(directory), err) : rv;
+}
+
+/* --- The installation */
+
 /* Hard links keep whatever else is in the directory. Each new file has the owner and mode of the old one. */
 static int write_draft(const char *directory, const char *rotation, json_t *files, struct error *err)
 {
     const char *draft = draft_of(directory), *name;
     json_t *text;
-    int rv = tree_remove_as(&root_account, draft_of(directory), err);
+    int rv = remove_draft(directory, err);
     rv = rv == ERR_OK ? account_run(&root_account,
                                     ARGUMENTS("cp", "-al", text_printf("%s/.", directory), draft), NULL, err)
                       : rv;
@@ -217,10 +301,7 @@ int renewal_install(const char *directory, const char *rotation, const json_t *g
                                   strcmp(old, text) == 0 ? NULL : json_string_nocheck(text));
     }
     rv = rv == ERR_OK ? write_draft(directory, rotation, files, err) : rv;
-    if (rv == ERR_OK && (FAILPOINT("renewal.drafted") || renameat2(AT_FDCWD, draft_of(directory), AT_FDCWD,
-                                                                   directory, RENAME_EXCHANGE) != 0)) {
-        rv = path_error(err, "replace", directory);
-    }
+    rv = rv == ERR_OK ? switch_to_draft(directory, files, err) : rv;
     (void)FAILPOINT("renewal.installed");
     return rv == ERR_OK ? directory_sync(path_parent(directory), err) : rv;
 }
@@ -228,6 +309,6 @@ int renewal_install(const char *directory, const char *rotation, const json_t *g
 int renewal_finish(const char *directory, const char *rotation, struct error *err)
 {
     int rv = directory_sync(path_parent(directory), err); /* The process that renamed it may have died. */
-    rv = rv == ERR_OK ? tree_remove_as(&root_account, draft_of(directory), err) : rv;
+    rv = rv == ERR_OK ? remove_draft(directory, err) : rv;
     return rv == ERR_OK ? save_state(directory, rotation, "loaded", json_true(), err) : rv;
 }

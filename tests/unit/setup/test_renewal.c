@@ -1,15 +1,20 @@
 /* Both sides of a renewal, on a CA and two hosts in a temporary directory. */
+#define _GNU_SOURCE /* NOLINT: for renameat2(). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <openssl/x509v3.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -116,7 +121,8 @@ static json_t *read_pairs(const char *host)
 {
     json_t *files = keep_json(json_object());
     for (char **name = list_directory(host); *name != NULL; name++) {
-        if (strstr(*name, "ca.crt") == NULL && !ends_with(*name, ".json")) {
+        if (strstr(*name, "ca.crt") == NULL && !ends_with(*name, ".json") &&
+            !ends_with(*name, ".pgregent-new")) {
             (void)json_object_set_new(files, *name, json_string(file_text(in(host, *name))));
         }
     }
@@ -465,6 +471,75 @@ static void test_crash_leaves_all_old_or_all_new_files(void **state)
 }
 #endif
 
+/* These two take the place of the C library's, for a file system that cannot exchange names and a process that dies. */
+static bool lacks_exchange;
+static int renames_left = -1;
+
+int renameat2(int from_fd, const char *from, int to_fd, const char *to,
+              unsigned flags) /* NOLINT: other names. */
+{
+    errno = EINVAL;
+    return lacks_exchange && flags != 0 ? -1 : (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, flags);
+}
+
+int rename(const char *from, const char *to) /* NOLINT: likewise. */
+{
+    if (renames_left >= 0 && renames_left-- == 0) {
+        (void)raise(SIGKILL);
+    }
+    return renameat2(AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
+static int complete_renewal(const char *rotation, const json_t *grant)
+{
+    int rv =
+        renewal_stage(db2, rotation) == RENEWAL_DUE ? renewal_install(db2, rotation, grant, NULL) : ERR_OK;
+    return rv == ERR_OK ? renewal_finish(db2, rotation, NULL) : rv;
+}
+
+static bool dies_after(int n_renames, const char *rotation, const json_t *grant)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        renames_left = n_renames;
+        _exit(complete_renewal(rotation, grant) != ERR_OK);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(status == 0 || WTERMSIG(status) == SIGKILL);
+    return status != 0;
+}
+
+static void test_without_exchange_every_step_leaves_all_old_or_all_new_files(void **state)
+{
+    unsigned n_outcomes[2] = {0};
+    (void)state;
+    lacks_exchange = true;
+    for (int step = 0, has_died = true; has_died; step++) {
+        const char *rotation = text_printf("%032x", step);
+        json_t *before = read_pairs(db2), *grant = grant_for("db2", rotation);
+        has_died = dies_after(step, rotation, grant);
+        const bool is_new = renewal_stage(db2, rotation) != RENEWAL_DUE;
+        n_outcomes[is_new]++;
+        assert_int_equal(count_changed(db2, before), is_new ? 8 : 0);
+        assert_usable(db2);
+
+        (void)dies_after(step % 4, rotation, grant); /* While it tidies up after the first. */
+        assert_int_equal(count_changed(db2, before), is_new ? 8 : 0);
+        assert_int_equal(complete_renewal(rotation, grant), ERR_OK);
+        assert_int_equal(count_changed(db2, before), 8);
+        assert_usable(db2);
+        assert_false(path_exists(in(top, "db2.pgregent-new")));
+        for (char **name = list_directory(db2); *name != NULL; name++) {
+            struct stat file;
+            assert_int_equal(lstat(in(db2, *name), &file), 0);
+            assert_int_equal(file.st_mode, S_IFREG | (ends_with(*name, ".crt") ? 0644 : 0600));
+        }
+    }
+    lacks_exchange = false;
+    assert_true(n_outcomes[false] > 16 && n_outcomes[true] > 8);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 static void test_server_certificate_gains_the_virtual_address(void **state)
@@ -539,6 +614,7 @@ int main(int argc, char **argv)
         TEST(test_certificate_of_the_operator_is_never_due),
         TEST(test_renewal_without_a_leader_escapes_no_revocation),
         TEST(test_expired_ca_admits_only_what_it_has_issued_since),
+        TEST(test_without_exchange_every_step_leaves_all_old_or_all_new_files),
 #ifdef PGREGENT_FAILPOINTS
         TEST(test_crash_leaves_all_old_or_all_new_files),
 #endif
