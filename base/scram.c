@@ -13,6 +13,12 @@ enum { SALT_SIZE = 16, DERIVE_ITERATIONS = 4096 /* As PostgreSQL's. */ };
 void scram_sign(const void *key, size_t key_size, const char *label, unsigned char ret_mac[SCRAM_KEY_SIZE])
 {
     const unsigned char *bytes = (const unsigned char *)label;
+    /* A FIPS provider may refuse a key of under 112 bits. HMAC pads its key with zeroes, so the result is the same. */
+    unsigned char padded[SCRAM_KEY_SIZE] = {0};
+    if (key_size < sizeof padded) {
+        key = memcpy(padded, key, key_size);
+        key_size = sizeof padded;
+    }
     if (HMAC(EVP_sha256(), key, (int)key_size, bytes, strlen(label), ret_mac, NULL) == NULL) {
         abort();
     }

@@ -11,17 +11,19 @@ const char policy_sql[] =
     " SELECT 'rules', ordinality, type, array_to_string(user_name, chr(10)), array_to_string(database, chr(10)),"
     "  array_to_string(options, ' ') ~ '(^| )clientcert=', address, netmask, auth_method"
     "  FROM pg_hba_file_rules() WITH ORDINALITY"
-    " UNION ALL SELECT 'roles', oid::int8, rolname::text, names, md5(concat_ws(' ', rolconnlimit, rolinherit,"
+    " UNION ALL SELECT 'roles', oid::int8, rolname::text, names,"
+    "  hashtextextended(concat_ws(' ', rolconnlimit, rolinherit,"
     "   ARRAY(SELECT m::text FROM pg_auth_members AS m WHERE member = ANY (ids) ORDER BY 1),"
-    "   ARRAY(SELECT s::text FROM pg_db_role_setting AS s WHERE setrole = pg_authid.oid ORDER BY 1))),"
+    "   ARRAY(SELECT s::text FROM pg_db_role_setting AS s WHERE setrole = pg_authid.oid ORDER BY 1)), 0)::text,"
     "  rolpassword IS NOT NULL AND oid NOT IN (" PRIVILEGED_ROLES_SQL
     "), starts_with(rolpassword, 'md5')::text, NULL, NULL"
     "  FROM pg_authid JOIN (SELECT login, array_agg(id) AS ids, string_agg(pg_get_userbyid(id), chr(10) ORDER BY id)"
     "   FILTER (WHERE strpos(pg_get_userbyid(id), chr(10)) = 0) AS names FROM membership GROUP BY 1) AS g"
     "  ON login = oid"
-    " UNION ALL SELECT 'databases', oid::int8, datname::text, NULL, md5(concat_ws(' ', datdba, datconnlimit, datacl,"
+    " UNION ALL SELECT 'databases', oid::int8, datname::text, NULL,"
+    "  hashtextextended(concat_ws(' ', datdba, datconnlimit, datacl,"
     "   ARRAY(SELECT s::text FROM pg_db_role_setting AS s WHERE setrole = 0"
-    "    AND setdatabase IN (0, pg_database.oid) ORDER BY 1))), NULL, NULL, NULL, NULL"
+    "    AND setdatabase IN (0, pg_database.oid) ORDER BY 1)), 0)::text, NULL, NULL, NULL, NULL"
     "  FROM pg_database WHERE datallowconn AND NOT datistemplate"
     " ORDER BY 1, 2";
 
