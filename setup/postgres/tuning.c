@@ -1,5 +1,6 @@
 #include "setup/postgres/tuning.h"
 
+#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -257,6 +258,18 @@ static void tune_crash_sync(struct setup *setup, struct session *session)
     }
 }
 
+/* With TLS on, PostgreSQL 18 does not start if OpenSSL lacks one of its default groups, as it may in FIPS mode. */
+static void tune_tls_groups(struct setup *setup, struct session *session)
+{
+    EVP_KEYEXCH *exchange = EVP_KEYEXCH_fetch(NULL, "X25519", NULL);
+    if (exchange == NULL &&
+        session_holds(session,
+                      "EXISTS (SELECT FROM pg_settings WHERE name = 'ssl_groups' AND source = 'default')")) {
+        set(setup, "ssl_groups", "prime256v1");
+    }
+    EVP_KEYEXCH_free(exchange);
+}
+
 /* A host that joins does as the cluster does. */
 static void tune_nocancel(struct setup *setup, struct session *session)
 {
@@ -277,6 +290,7 @@ void tune_running_server(struct setup *setup, struct session *session)
     tune_keepalives(setup, session);
     tune_feedback(setup, session);
     tune_crash_sync(setup, session);
+    tune_tls_groups(setup, session);
     tune_nocancel(setup, session);
     warn_of_crowding(setup, session);
     if (setup->bundle.version >= 17 && is(session, "wal_level", "logical")) {
