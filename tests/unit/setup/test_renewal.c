@@ -490,6 +490,13 @@ int rename(const char *from, const char *to) /* NOLINT: likewise. */
     return renameat2(AT_FDCWD, from, AT_FDCWD, to, 0);
 }
 
+/* No test here loses power, and a real disk would make them slow. */
+int fsync(int fd) /* NOLINT: likewise. */
+{
+    (void)fd;
+    return 0;
+}
+
 static int complete_renewal(const char *rotation, const json_t *grant)
 {
     int rv =
