@@ -141,6 +141,9 @@ static void add_tls_options(struct job *job, const struct staging *staging, cons
     add_tls_option(job, staging, "ssl", arguments);
     add_tls_option(job, staging, "ssl_cert_file", arguments);
     add_tls_option(job, staging, "ssl_key_file", arguments);
+    if (job->version >= 18) { /* Its default may not work in FIPS mode. */
+        add_tls_option(job, staging, "ssl_groups", arguments);
+    }
     json_object_foreach(json_object_get(settings, "parameters"), name, value)
     {
         if (starts_with(name, "ssl_")) {
