@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/container.h"
 #include "base/failpoint.h"
+#include "cluster/postgres_releases.h"
 #include "cluster/reasons.h"
 
 enum { POLL_US = 50000, APPEAR_MS = 5000 };
@@ -235,3 +236,11 @@ static int run_start(struct setup *setup, struct error *err)
 }
 
 const struct step start_step = {"start", plan_start, run_start, true};
+
+void server_warn_of_release(struct setup *setup)
+{
+    if (setup->bundle.version > strtol(POSTGRES_NEWEST_TESTED, NULL, 10)) {
+        plan_warn(setup, PROBLEM(.code = "release_untested", .message = UNTESTED_RELEASE ".",
+                                 .hint = UNTESTED_RELEASE_HINT));
+    }
+}

@@ -70,4 +70,7 @@ const char *session_literal(struct session *session, const char *text);
 /* How this host's server logs in to @host, and verifies it with @ca_file. Without a password. */
 const char *replication_conninfo(const struct setup *setup, const char *host, int port, const char *ca_file);
 
+/* If it is newer than those that were tested. */
+void server_warn_of_release(struct setup *setup);
+
 #endif

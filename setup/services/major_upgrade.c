@@ -28,6 +28,7 @@ void survey_major_upgrade(struct setup *setup)
     if (session_close(&session) == ERR_OK && has_roles) {
         successor.host.former = describe_server(&setup->host);
         *setup = successor;
+        server_warn_of_release(setup);
     }
 }
 

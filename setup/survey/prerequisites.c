@@ -217,6 +217,7 @@ static int check_labels(struct setup *setup, struct error *err)
 
 int prerequisites_check(struct setup *setup, struct error *err)
 {
+    server_warn_of_release(setup);
     if (container_is_here()) {
         return ERR_OK;
     }

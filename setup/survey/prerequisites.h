@@ -4,7 +4,7 @@
 
 #include "setup/setup.h"
 
-/* Needs all other decisions. A container's image and runtime settle these matters, so it does nothing there. */
+/* Needs all other decisions. A container's image and runtime settle these matters, so it refuses nothing there. */
 int prerequisites_check(struct setup *setup, struct error *err);
 
 /* For a host whose data will be copied from the primary, to which @login leads. */

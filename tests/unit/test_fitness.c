@@ -125,7 +125,8 @@ static void test_only_a_standstill_that_no_freeze_ends_bars_a_freeze(void **stat
 {
     (void)state;
     static const char *const waits[] = {"RecoveryPause", "RecoveryApplyDelay", "RecoveryConflictSnapshot",
-                                        "BufferPin",     "relation",           "DataFileRead"};
+                                        "BufferPin",     "BufferCleanup",      "relation",
+                                        "DataFileRead"};
     for (size_t i = 0; i < sizeof waits / sizeof waits[0]; i++) {
         struct standby it = {0};
         pass(&it, 8000, 100, 0, waits[i]);

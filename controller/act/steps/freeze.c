@@ -222,7 +222,7 @@ static bool is_hurried(const struct action *action)
 static bool is_conflict(const char *wait_event)
 {
     return strcmp(wait_event, "relation") == 0 || strcmp(wait_event, "BufferPin") == 0 ||
-           strstr(wait_event, "RecoveryConflict") != NULL;
+           strcmp(wait_event, "BufferCleanup") == 0 || strstr(wait_event, "RecoveryConflict") != NULL;
 }
 
 void run_freeze(struct action *action, int step)

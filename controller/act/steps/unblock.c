@@ -18,18 +18,19 @@ enum {
  * pages; whose, PostgreSQL does not show, so the oldest go first. As many as fit into a statement.
  *
  * Arguments: "NOT" for ordinary sessions or "" for superusers', and a condition that is evaluated for each result. */
-#define BLOCKERS_SQL                                                                                            \
-    "SELECT (array_agg(pid))[:500] FROM (SELECT reader.pid, rank() OVER (ORDER BY CASE startup.wait_event_type" \
-    " WHEN 'Lock' THEN 0 WHEN 'BufferPin' THEN extract(epoch FROM reader.xact_start)"                           \
-    " ELSE -age(reader.backend_xmin) END)"                                                                      \
-    " FROM pg_stat_activity AS reader"                                                                          \
-    " JOIN pg_stat_activity AS startup ON startup.backend_type = 'startup'"                                     \
-    " WHERE reader.backend_type = 'client backend' AND reader.xact_start IS NOT NULL"                           \
-    " AND reader.usesysid %s IN (" SUPERUSERS_SQL ")"                                                           \
-    " AND reader.pid <> pg_backend_pid() AND CASE startup.wait_event_type WHEN 'Lock' THEN"                     \
-    " EXISTS (SELECT FROM pg_locks AS held JOIN pg_locks AS wanted USING (database, relation)"                  \
-    " WHERE held.pid = reader.pid AND wanted.pid = startup.pid AND NOT wanted.granted)"                         \
-    " WHEN 'BufferPin' THEN true ELSE startup.wait_event LIKE 'RecoveryConflict%%' END) AS readers"             \
+#define BLOCKERS_SQL                                                                                                    \
+    "SELECT (array_agg(pid))[:500] FROM (SELECT reader.pid, rank() OVER (ORDER BY CASE obstacle"                        \
+    " WHEN 'Lock' THEN 0 WHEN 'BufferPin' THEN extract(epoch FROM reader.xact_start)"                                   \
+    " ELSE -age(reader.backend_xmin) END)"                                                                              \
+    " FROM pg_stat_activity AS reader"                                                                                  \
+    " JOIN pg_stat_activity AS startup ON startup.backend_type = 'startup',"                                            \
+    " coalesce(CASE startup.wait_event WHEN 'BufferCleanup' THEN 'BufferPin' END, startup.wait_event_type) AS obstacle" \
+    " WHERE reader.backend_type = 'client backend' AND reader.xact_start IS NOT NULL"                                   \
+    " AND reader.usesysid %s IN (" SUPERUSERS_SQL ")"                                                                   \
+    " AND reader.pid <> pg_backend_pid() AND CASE obstacle WHEN 'Lock' THEN"                                            \
+    " EXISTS (SELECT FROM pg_locks AS held JOIN pg_locks AS wanted USING (database, relation)"                          \
+    " WHERE held.pid = reader.pid AND wanted.pid = startup.pid AND NOT wanted.granted)"                                 \
+    " WHEN 'BufferPin' THEN true ELSE startup.wait_event LIKE 'RecoveryConflict%%' END) AS readers"                     \
     " WHERE CASE WHEN rank = 1 THEN %s END"
 
 void run_set_free(struct action *action, int step)

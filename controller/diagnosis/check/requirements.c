@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "cluster/postgres_releases.h"
 #include "cluster/reasons.h"
 #include "controller/act/steps/catch_up.h"
 #include "controller/act/steps/configure.h"
@@ -109,6 +110,9 @@ const struct requirement required_settings[] = {
      "no ordinary role owns the database login.dbname",
      "an ordinary role owns the database login.dbname, and could keep the controllers out of it",
      "ALTER DATABASE ... OWNER TO postgres;", .code = "excess_privilege"},
+    {SHOULD, 0, "version / 10000 <= " POSTGRES_NEWEST_TESTED,
+     "pgregent has been tested with this PostgreSQL release", UNTESTED_RELEASE, UNTESTED_RELEASE_HINT,
+     .code = "release_untested"},
     {MUST, EFFECT_UNFIT, "current_setting('wal_level') <> 'minimal'", "wal_level supports standbys",
      "wal_level is minimal, which does not support standbys", "ALTER SYSTEM SET wal_level = replica;" RESTART,
      .code = "replication_not_possible"},

@@ -25,6 +25,7 @@ static const struct hold {
     {"RecoveryApplyDelay", "is delayed by recovery_min_apply_delay", false},
     {"RecoveryConflict", "waits for a query", true},
     {"BufferPin", "waits for a query", true},
+    {"BufferCleanup", "waits for a query", true}, /* Its name from PostgreSQL 19 on. */
     {"relation", "waits for a session's lock", true},
     {"RestoreCommand", "waits for restore_command", false},
 };
