@@ -93,9 +93,12 @@ static const struct field vip_fields[] = {FIELD_ENUM(struct vip_status, state, v
 static const struct schema vip_schema = SCHEMA("vip", struct vip_status, vip_fields);
 
 static const struct field disk_fields[] = {
-    FIELD_U64(struct disk_status, free_bytes), FIELD_U64(struct disk_status, total_bytes),
+    FIELD_U64(struct disk_status, free_bytes),
+    FIELD_U64(struct disk_status, total_bytes),
     FIELD_U64(struct disk_status, wal_free_bytes),
-    FIELD_U64(struct disk_status, full_ms, FIELD_IF(struct disk_status, is_timed)), FIELD_END};
+    FIELD_BOOL(struct disk_status, is_uncounted, .key = "uncounted"),
+    FIELD_U64(struct disk_status, full_ms, FIELD_IF(struct disk_status, is_timed)),
+    FIELD_END};
 static const struct schema disk_schema = SCHEMA("disk", struct disk_status, disk_fields);
 
 static const struct field suspect_fields[] = {FIELD_ARRAY(struct suspect_status, files, n_files, TEXT),

@@ -127,7 +127,8 @@ struct vip_status {
 struct disk_status {
     uint64_t free_bytes, total_bytes, wal_free_bytes;
     bool is_timed;
-    uint64_t full_ms; /* For how long it has been full. */
+    bool is_uncounted; /* Or that of the WAL is (storage_report.h). */
+    uint64_t full_ms;  /* For how long it has been full. */
 };
 
 /* The WAL files whose archive_command the agent has killed, and where it keeps their copies. */

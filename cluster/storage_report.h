@@ -16,6 +16,9 @@
 /* With or without a finding, these may end the name: that disk is getting much done, so a wait for it is no hang. */
 #define REPORT_WAL_BUSY  " wal-busy"
 #define REPORT_DATA_BUSY " data-busy" /* The disk of the stalled tablespace, or else of the data directory. */
+/* In their place: Linux does not count that disk's traffic, so it may be busy at any time. */
+#define REPORT_WAL_UNCOUNTED  " wal?-busy"
+#define REPORT_DATA_UNCOUNTED " data?-busy"
 
 enum { DEFAULT_TABLESPACE_OID = 1663 }; /* pg_default, which stands for the data directory. */
 

@@ -59,7 +59,7 @@ struct detector {
     uint64_t flush_lsn;              /* Of a primary, at its last answer. */
     uint64_t flushed_ms;             /* When that position last advanced. */
     struct load bulk_io;             /* A forced checkpoint, a base backup or a rewind. */
-    struct load wal_busy, data_busy; /* That disk gets much done. */
+    struct load wal_busy, data_busy; /* That disk gets much done, or may. */
 
     struct lost_logins lost[OBSTACLE_SERVER + 1];
     uint64_t login_asked_ms, login_ended_ms;

@@ -206,7 +206,8 @@ static void on_read(struct pg_query *query, const struct error *err)
         }
         detector_storage(&node->detector, node->observation.in_recovery, link->memory.flush_lsn,
                          link->memory.is_loaded, loop_ms(node));
-        detector_disks(&node->detector, link->memory.is_wal_busy, link->memory.is_data_busy, loop_ms(node));
+        detector_disks(&node->detector, link->memory.is_wal_busy || link->memory.is_wal_uncounted,
+                       link->memory.is_data_busy || link->memory.is_data_uncounted, loop_ms(node));
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = node->answered_clock_ms - link->asked_clock_ms;
         measure_lag(node, link);

@@ -256,6 +256,8 @@ int probe_read(struct probe_memory *memory, const PGresult *result, struct obser
     memory->is_loaded = truth(result, 0, IS_LOADED);
     memory->is_wal_busy = strstr(text(result, 0, AGENT_NAME), REPORT_WAL_BUSY) != NULL;
     memory->is_data_busy = strstr(text(result, 0, AGENT_NAME), REPORT_DATA_BUSY) != NULL;
+    memory->is_wal_uncounted = strstr(text(result, 0, AGENT_NAME), REPORT_WAL_UNCOUNTED) != NULL;
+    memory->is_data_uncounted = strstr(text(result, 0, AGENT_NAME), REPORT_DATA_UNCOUNTED) != NULL;
     ret->n_senders = 0;
     for (int row = 0; row < PQntuples(result) && row < SENDERS_MAX && !PQgetisnull(result, row, SENDER_PID);
          row++) {

@@ -28,6 +28,7 @@ struct probe_memory {
     uint64_t clock_ms;            /* A primary's time; a standby's last replayed commit, or 0. Since 1970. */
     bool is_loaded; /* A forced checkpoint, a base backup or pg_rewind is running on a primary. */
     bool is_wal_busy, is_data_busy; /* By its agent (cluster/storage_report.h). */
+    bool is_wal_uncounted, is_data_uncounted;
     uint64_t pulse;                 /* A hash of the last one. */
 };
 

@@ -213,14 +213,15 @@ bool health_is_connected(void)
 /* Returns whether the controllers have to be told something, or that it is over. */
 static bool look_at_storage(void)
 {
-    struct storage_finding finding = storage_tick(health.agent->loop, health.agent->config.data_dir);
+    const struct sample *local = &health.routing.local;
+    struct storage_finding finding = storage_tick(health.agent->loop, health.agent->config.data_dir,
+                                                  local->is_standby ? local->received_lsn : local->lsn);
     struct sampler *sampler = &health.sampler;
     health.routing.lacks_data = finding.lacks_data;
     const char *fault =
         finding.kind != NULL ? TEXT("/%s/%u/%u", finding.kind, finding.oid, finding.number) : "";
     (void)text_format(sampler->name, sizeof sampler->name, AGENT_SESSION_NAME "%s%s%s", fault,
-                      finding.is_wal_busy ? REPORT_WAL_BUSY : "",
-                      finding.is_data_busy ? REPORT_DATA_BUSY : "");
+                      finding.wal_load, finding.data_load);
     return finding.kind != NULL || strcmp(sampler->name, sampler->session_name) != 0;
 }
 

@@ -9,11 +9,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <linux/magic.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/inotify.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "agent/health/throughput.h"
@@ -57,10 +60,17 @@ static struct {
     struct names created;    /* The directories of databases that have had all their files. */
 } watch = {.fd = -1};
 
+/* 0 also for memory and for a container's own layer, which are not storage that a lasting database is kept on. */
 static dev_t find_device(const char *path)
 {
     struct stat status;
-    return stat(path, &status) == 0 ? status.st_dev : 0;
+    struct statfs system;
+    if (stat(path, &status) != 0) {
+        return 0;
+    }
+    const bool is_volatile = major(status.st_dev) == 0 && statfs(path, &system) == 0 &&
+                             (system.f_type == TMPFS_MAGIC || system.f_type == OVERLAYFS_SUPER_MAGIC);
+    return is_volatile ? 0 : status.st_dev;
 }
 
 static void visit(uint32_t oid, const char *path)
@@ -334,7 +344,15 @@ static void on_answer(uv_work_t *work, int status)
     storage.is_asking = false;
 }
 
-struct storage_finding storage_tick(uv_loop_t *loop, const char *data)
+static const char *find_load(struct throughput *disk, dev_t device, uint64_t flushed_lsn, const char *busy,
+                             const char *uncounted)
+{
+    const bool is_busy = throughput_is_busy(disk, device, clock_now_ms());
+    throughput_note_flush(disk, device == wal_device ? flushed_lsn : 0);
+    return is_busy ? busy : throughput_is_uncounted(disk) ? uncounted : "";
+}
+
+struct storage_finding storage_tick(uv_loop_t *loop, const char *data, uint64_t flushed_lsn)
 {
     if (!storage.is_asking && storage.ticks++ % EVERY_TICKS == 0) {
         (void)text_format(storage.data, sizeof storage.data, "%s", data);
@@ -349,7 +367,14 @@ struct storage_finding storage_tick(uv_loop_t *loop, const char *data)
         finding = (struct storage_finding){.kind = REPORT_STALLED, .oid = oid, .number = stalled_s};
         device = visited_device;
     }
-    finding.is_wal_busy = throughput_is_busy(&storage.wal_disk, wal_device, clock_now_ms());
-    finding.is_data_busy = throughput_is_busy(&storage.data_disk, device, clock_now_ms());
+    finding.wal_load =
+        find_load(&storage.wal_disk, wal_device, flushed_lsn, REPORT_WAL_BUSY, REPORT_WAL_UNCOUNTED);
+    finding.data_load =
+        find_load(&storage.data_disk, device, flushed_lsn, REPORT_DATA_BUSY, REPORT_DATA_UNCOUNTED);
     return finding;
+}
+
+bool storage_is_uncounted(void)
+{
+    return throughput_is_uncounted(&storage.wal_disk) || throughput_is_uncounted(&storage.data_disk);
 }

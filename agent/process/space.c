@@ -6,6 +6,7 @@
 
 #include "agent/data/places.h"
 #include "agent/files.h"
+#include "agent/health/storage.h"
 #include "agent/process/parts.h"
 #include "base/clock.h"
 #include "cluster/full_disk.h"
@@ -99,6 +100,7 @@ void space_describe(struct disk_status *ret_status)
                                            .wal_free_bytes = disks.wal.free_bytes != 0 ? disks.wal.free_bytes
                                                                                        : disks.wal.is_known,
                                            .is_timed = true,
+                                           .is_uncounted = storage_is_uncounted(),
                                            .full_ms = disks.full_ms};
     }
 }
