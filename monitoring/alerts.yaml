@@ -87,6 +87,16 @@ groups:
           summary: Pooler {{ $labels.frontend }} of {{ $labels.cluster }} serves no new clients
           description: Run "pgregent status {{ $labels.cluster }}" for the cause.
 
+      - alert: PgregentPoolerListsStale
+        expr: >-
+          max by (job, cluster, node) (pgregent_pooler_lists_stale
+          and on (job, instance) pgregent_leader == 1) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: PgBouncer on {{ $labels.node }} of {{ $labels.cluster }} may admit clients whose access was revoked
+          description: Run "pgregent status {{ $labels.cluster }}" for the cause.
+
       - alert: PgregentRecoveryStuck
         expr: max by (job, cluster) (pgregent_recovering and on (job, instance) pgregent_leader == 1) == 1
         for: 5m

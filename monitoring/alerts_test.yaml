@@ -158,6 +158,25 @@ tests:
               summary: Pooler db2 of main serves no new clients
               description: Run "pgregent status main" for the cause.
 
+  - name: PgregentPoolerListsStale
+    interval: 1m
+    input_series:
+      - series: pgregent_leader{job="pgregent",instance="c1"}
+        values: 1x13
+      - series: pgregent_pooler_lists_stale{job="pgregent",instance="c1",cluster="main",node="db1"}
+        values: 0x13
+      - series: pgregent_pooler_lists_stale{job="pgregent",instance="c1",cluster="main",node="db2"}
+        values: 0x9 1x3
+    alert_rule_test:
+      - {eval_time: 11m30s, alertname: PgregentPoolerListsStale}
+      - eval_time: 12m
+        alertname: PgregentPoolerListsStale
+        exp_alerts:
+          - exp_labels: {severity: warning, job: pgregent, cluster: main, node: db2}
+            exp_annotations:
+              summary: PgBouncer on db2 of main may admit clients whose access was revoked
+              description: Run "pgregent status main" for the cause.
+
   - name: PgregentRecoveryStuck
     interval: 1m
     input_series:

@@ -31,6 +31,7 @@ enum {
     TIMEOUT_MS = 2500,
     LOGINS_PATIENCE_MS = 2500, /* For a large pool to fill. A login to a host that is gone takes longer. */
     RETEST_MS = 5000,          /* A test that fails writes to PgBouncer's log. */
+    STALE_MS = 15000,          /* Longer than a failover interrupts the rounds. */
     CONSOLE_MS = 5000,         /* Later, the verifier in the auth_file is the operator's again. */
 };
 
@@ -65,6 +66,8 @@ static struct {
     json_t *findings, *declared;
     struct names privileged; /* Roles. */
     bool is_stopped; /* PgBouncer was, at the last attempt to reload it. It reads the files when it starts. */
+    bool is_rejected;      /* PgBouncer has answered the last reload with an error. */
+    uint64_t confirmed_ms; /* When a round last left PgBouncer with the present state. */
     struct asker local, primary;
     struct asker *source; /* This round's: one of those. */
     struct catalog_digest digest;
@@ -108,12 +111,10 @@ const char *pools_change_console(const struct agent *agent, const char *verifier
 
 /* --- The reload */
 
-static void answer_worker(void)
+static void answer_worker(bool is_confirmed)
 {
     const char *path = TEXT("%s/" REFRESH_TAKEN_FILE, pools.agent->config.run_dir);
-    /* Only a round that gets as far as the console notices that PgBouncer has started. */
-    pools.is_stopped = pools.is_stopped && pooler_find_process(&pools.agent->config) == 0;
-    if (pools.is_current && (pools.is_stopped || !(pools.is_reload_due || pools.is_renewal_due))) {
+    if (is_confirmed) {
         (void)unlink(path);
         pools.is_asked = false;
     } else {
@@ -134,8 +135,16 @@ static void hear_worker(void)
 
 static void end_round(void)
 {
+    /* Only a round that gets as far as the console notices that PgBouncer has started. */
+    pools.is_stopped = pools.is_stopped && pooler_find_process(&pools.agent->config) == 0;
+    const bool is_behind = pools.is_reload_due || pools.is_renewal_due || pools.is_rejected;
+    const bool is_confirmed = pools.is_current && (pools.is_stopped || !is_behind);
+    if (is_confirmed) {
+        pools.confirmed_ms = clock_now_ms();
+        *pools.complaint = '\0';
+    }
     if (pools.is_asked) {
-        answer_worker();
+        answer_worker(is_confirmed);
     }
     if (!pools.is_reload_due || pools.is_stopped) {
         eviction_tick(pools.agent);
@@ -163,7 +172,9 @@ static void on_reloaded(const PGresult *result, const struct error *err)
     } else {
         complain(err->message);
     }
-    if (err == NULL || err->code == ERR_REJECTED) { /* Whoever corrects pgbouncer.ini reloads it. */
+    if (err == NULL || err->code == ERR_REJECTED) { /* It may have loaded the lists, so evictions go on. */
+        pools.is_rejected = err != NULL;
+        pools.retest_ms = pools.is_rejected ? clock_now_ms() + RETEST_MS : 0;
         (void)unlink(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
         pools.is_reload_due = false;
     }
@@ -220,7 +231,8 @@ static void on_tested(uv_work_t *work, int status)
 static void reload_if_due(void)
 {
     pools.is_reload_due |= path_exists(TEXT("%s/" RELOAD_DUE_FILE, pools.agent->config.run_dir));
-    if (pools.is_reload_due && clock_now_ms() >= pools.retest_ms) {
+    if ((pools.is_reload_due || pools.is_rejected) && clock_now_ms() >= pools.retest_ms) {
+        pools.is_reload_due = true;
         pools.update.config = pools.agent->config;
         pools.err.code = ERR_OK;
         (void)uv_queue_work(pools.agent->loop, &pools.work, test_files, on_tested);
@@ -252,17 +264,24 @@ static json_t *list_findings(const struct pool_update *update)
                                .hint = "Run \"pgregent init\" or \"pgregent join\" there again.")));
 }
 
+static bool is_stale(void)
+{
+    return pools.confirmed_ms != 0 && clock_now_ms() - pools.confirmed_ms >= STALE_MS;
+}
+
 json_t *pools_describe_findings(void)
 {
     json_t *findings = pools.findings != NULL ? json_copy(pools.findings) : json_array();
-    if (*pools.complaint != '\0') {
+    if (is_stale()) {
         (void)json_array_insert_new(
             findings, 0,
-            problem_encode(PROBLEM(.code = "pool_lists_stale",
-                                   .message = PHRASE(
-                                       "changes of roles, databases and rules do not reach PgBouncer on %s",
-                                       pools.agent->config.node),
-                                   .detail = pools.complaint)));
+            problem_encode(PROBLEM(
+                    .code = "pool_lists_stale",
+                    .message = PHRASE("changes of roles, databases and rules do not reach PgBouncer on %s",
+                                      pools.agent->config.node),
+                    .detail = pools.complaint,
+                    .hint =
+                        "Access that was revoked may still be open there. Remove the cause, or stop that PgBouncer.")));
     }
     const char *role = eviction_last_role();
     if (names_have(&pools.privileged, role)) {
@@ -303,8 +322,6 @@ static void on_updated(uv_work_t *work, int status)
         complain(pools.err.message);
     } else if (pools.update.needs_primary && is_refusal(&primary->failure)) {
         complain(primary->failure.message);
-    } else if (!pools.is_reload_due) {
-        *pools.complaint = '\0';
     }
     if (pools.update.console.state != CONSOLE_PENDING &&
         strcmp(pools.update.console.verifier, pools.order.verifier) == 0 &&
@@ -449,6 +466,12 @@ void pools_tick(const struct agent *agent)
         pools.agent = agent;
         pools.local = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting};
         pools.primary = pools.local;
+    }
+    if (pools.confirmed_ms == 0 || *agent->config.pooler_users == '\0') {
+        pools.confirmed_ms = clock_now_ms();
+    }
+    if (is_stale() && *pools.complaint == '\0') {
+        complain("the agent is waiting for the primary, for PgBouncer or for its files");
     }
     if (pools.is_busy) {
         return;

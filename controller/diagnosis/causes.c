@@ -57,7 +57,7 @@ static const struct cause_rule {
      CODES(ON_LOST_HOST, REASON_REPAIR_RETRYING, REASON_POOLER_CLOSED, REASON_STANDBY_NOT_STREAMING,
            REASON_CANNOT_MANAGE, REASON_LOGIN_REFUSED)},
     {CODES(REASON_NODE_STALLED), LINK_PRIMARY,
-     CODES(POOLER_FAILS, REASON_COMMITS_WAITING, REASON_STANDBY_NOT_STREAMING)},
+     CODES(POOLER_FAILS, REASON_COMMITS_WAITING, REASON_STANDBY_NOT_STREAMING, "pool_lists_stale")},
     {CODES(REASON_NODE_STALLED, REASON_LINK_BROKEN), LINK_SYNCHRONOUS, CODES(SHORTAGE)},
     /* Lost controllers. An agent closes its pooler when it cannot tell where the primary is. */
     {CODES(REASON_NO_QUORUM, REASON_NO_LEADER), LINK_ANY,
@@ -73,7 +73,7 @@ static const struct cause_rule {
     /* A restore that has stopped the cluster */
     {CODES("restore_running"), LINK_REPLACING,
      CODES(REASON_CLUSTER_PAUSED, REASON_SERVER_STOPPED, NODE_DOWN, REASON_FAILOVER_BLOCKED, "second_primary",
-           "former_primary_unfenced", REASON_STANDBY_NOT_STREAMING)},
+           "former_primary_unfenced", REASON_STANDBY_NOT_STREAMING, "pool_lists_stale")},
     /* A lost server */
     {CODES(REASON_DISK_FULL), LINK_HOST, CODES(REASON_CONTROLLER_DOWN)},
     {CODES(REASON_DISK_FULL), LINK_NODE,
@@ -91,7 +91,7 @@ static const struct cause_rule {
      CODES(SLOTS_FAIL)},
     /* No primary to lead clients to */
     {CODES(REASON_FAILOVER_BLOCKED, REASON_SWITCHOVER_BLOCKED), LINK_ANY, CODES(POOLER_FAILS)},
-    {CODES(REASON_PRIMARY_DOWN), LINK_ANY, CODES(POOLER_FAILS)},
+    {CODES(REASON_PRIMARY_DOWN), LINK_ANY, CODES(POOLER_FAILS, "pool_lists_stale")},
     {CODES(REASON_PRIMARY_DOWN, REASON_HOST_DOWN, REASON_AGENT_UNREACHABLE, REASON_VIP_UNAVAILABLE),
      LINK_NODE, CODES(REASON_VIP_UNHELD)},
     /* A server that the controllers cannot manage */

@@ -7,6 +7,7 @@
 #include "cluster/probe_role.h"
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
+#include "cluster/waits.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -36,6 +37,16 @@ static void report_disk(const struct contact *contact, struct reconciler_report 
         report_gauge(report, "pgregent_node_disk_size_bytes",
                      "The size of the disk of the node's data directory.",
                      json_pack("{s:s}", "node", contact->name), (double)contact->status.disk.total_bytes);
+    }
+    if (contact->status.disk.is_uncounted) {
+        report_finding(
+            report, REPORT_WARNING,
+            PROBLEM(.code = "disk_load_unknown", .subject = contact->name,
+                    .message = PHRASE("the load of a disk of %s is unknown", contact->name),
+                    .detail = PHRASE(
+                        "Linux does not count its traffic, so a hang is taken for an overload for %d times detection.storage_hung_after.",
+                        WAIT_LOADED_FACTOR),
+                    .hint = "If it is a block device, set its queue/iostats in /sys/block to 1."));
     }
 }
 
@@ -203,12 +214,29 @@ static void report_findings(const struct watch *watch, struct reconciler_report 
                 report_finding(report, REPORT_WARNING, problem);
                 if (strcmp(problem.code, "role_not_pooled") == 0) { /* An application is down. */
                     problem_list_add(report->problems, REPORT_WARNING, NULL, problem);
+                } else if (strcmp(problem.code, "pool_lists_stale") == 0) {
+                    problem_list_add(report->problems, REPORT_WARNING, contact->name, problem);
                 }
             }
             (void)json_object_set_new(told, problem.message, json_true());
         }
     }
     json_decref(told);
+}
+
+/* A silent agent confirms nothing. One that this leader has never heard may have a PgBouncer too. */
+static bool has_stale_lists(const struct contact *contact, const struct core *core, bool is_silent)
+{
+    const struct pooler_status *pooler = &contact->status.pooler;
+    if (is_silent) {
+        return *contact->status.version != '\0' ? pooler->state != POOLER_UNGUARDED
+                                                : core->record.settings.n_frontends > 0;
+    }
+    bool has = false;
+    for (size_t i = 0; i < json_array_size(pooler->findings); i++) {
+        has |= json_text_is(json_array_get(pooler->findings, i), "reason_code", "pool_lists_stale");
+    }
+    return has;
 }
 
 static void report_suspects(const struct contact *contact, struct reconciler_report *report)
@@ -324,10 +352,15 @@ void watch_report(struct watch *watch, const struct core *core, struct reconcile
         expiry_report(contact, report);
         /* A host that is down is reported as such. */
         core_node_status(core, i, &status);
+        const bool is_silent = !contact->has_answered &&
+                               uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
+                               status.verdict == VERDICT_UP;
+        report_gauge(report, "pgregent_pooler_lists_stale",
+                     "1 if the node's PgBouncer may have outdated users or rules.",
+                     json_pack("{s:s}", "node", contact->name), has_stale_lists(contact, core, is_silent));
         if (contact->is_rejected && group_succeeds(watch->group, core->record.settings.take_over)) {
             report_join_needed(contact, report);
-        } else if (!contact->has_answered && uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
-                   status.verdict == VERDICT_UP) {
+        } else if (is_silent) {
             problem_list_add(
                 report->problems, REPORT_WARNING, contact->name,
                 PROBLEM(.code = REASON_AGENT_UNREACHABLE, .subject = contact->name,
