@@ -322,6 +322,10 @@ static void on_updated(uv_work_t *work, int status)
         complain(pools.err.message);
     } else if (pools.update.needs_primary && is_refusal(&primary->failure)) {
         complain(primary->failure.message);
+    } else if (pools.is_current && pools.update.keeps_rules &&
+               json_object_get(primary->policy, "rules") == NULL) {
+        pools.is_current = false;
+        complain("the primary's rules are unknown until its pg_hba.conf is corrected and reloaded");
     }
     if (pools.update.console.state != CONSOLE_PENDING &&
         strcmp(pools.update.console.verifier, pools.order.verifier) == 0 &&

@@ -109,5 +109,12 @@ def test_status_and_metric_name_each_pgbouncer_with_stale_lists(lab):
     holder.communicate("\n")
     wait_stale(site)
 
+    # An agent that has forgotten the loaded rules, as after a reboot, while the file does not show them.
+    db1.run(f"echo nonsense >>{db1.etc}/pg_hba.conf")
+    db2.run("rm /run/pgregent-agent/loaded-rules; systemctl restart pgregent-agent")
+    wait_stale(site, "db2")
+    db1.run(f"sed -i /^nonsense/d {db1.etc}/pg_hba.conf; systemctl reload {db1.unit}")
+    wait_stale(site)
+
     db3.run("systemctl stop pgregent-agent")
     wait_stale(site, "db3", code="agent_unreachable")

@@ -475,14 +475,14 @@ static void test_crash_leaves_all_old_or_all_new_files(void **state)
 static bool lacks_exchange;
 static int renames_left = -1;
 
-int renameat2(int from_fd, const char *from, int to_fd, const char *to,
-              unsigned flags) /* NOLINT: other names. */
+/* NOLINTBEGIN(readability-inconsistent-declaration-parameter-name): the library's names are reserved. */
+int renameat2(int from_fd, const char *from, int to_fd, const char *to, unsigned flags)
 {
     errno = EINVAL;
     return lacks_exchange && flags != 0 ? -1 : (int)syscall(SYS_renameat2, from_fd, from, to_fd, to, flags);
 }
 
-int rename(const char *from, const char *to) /* NOLINT: likewise. */
+int rename(const char *from, const char *to)
 {
     if (renames_left >= 0 && renames_left-- == 0) {
         (void)raise(SIGKILL);
@@ -491,11 +491,12 @@ int rename(const char *from, const char *to) /* NOLINT: likewise. */
 }
 
 /* No test here loses power, and a real disk would make them slow. */
-int fsync(int fd) /* NOLINT: likewise. */
+int fsync(int fd)
 {
     (void)fd;
     return 0;
 }
+/* NOLINTEND(readability-inconsistent-declaration-parameter-name) */
 
 static int complete_renewal(const char *rotation, const json_t *grant)
 {
