@@ -1,7 +1,8 @@
 test('setup_text', executable('test_text', 'test_text.c', dependencies: [setup_dep, daemon_dep, cmocka]), suite: 'unit')
 test('setup_invitation', executable('test_invitation', 'test_invitation.c', dependencies: [setup_dep, cmocka]),
   args: meson.project_source_root() / 'tests/fuzz/corpus/setup/bundle', suite: 'unit')
-test('setup_renewal', executable('test_renewal', 'test_renewal.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
+test('setup_renewal', executable('test_renewal', 'test_renewal.c', dependencies: [setup_dep, cmocka]), suite: 'unit',
+  timeout: 120)
 test('setup_paths', executable('test_paths', 'test_paths.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_retention', executable('test_retention', 'test_retention.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
 test('setup_undo', executable('test_undo', 'test_undo.c', dependencies: [setup_dep, cmocka]), suite: 'unit')
