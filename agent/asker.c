@@ -32,6 +32,7 @@ static void on_answer(struct pg_query *query, const struct error *err)
 static void send_statement(struct asker *asker, const char *sql, pg_query_cb cb)
 {
     asker->query.data = asker;
+    asker->query.is_probe = asker->is_probe;
     if (asker->session == NULL ||
         pg_session_query(asker->session, &asker->query, sql, asker->timeout_ms, cb) != ERR_OK) {
         fail(asker, &(struct error){.code = ERR_CLOSED, .message = "the session has ended"});

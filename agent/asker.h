@@ -16,6 +16,7 @@ struct asker {
     uint64_t timeout_ms;
     const char *greeting;  /* Runs first in each session; may be NULL. */
     bool loads_no_library; /* Optional, for asker_ask_local(): see struct pg_target. */
+    bool is_probe;         /* Optional, for the next statements: see struct pg_query. */
 
     struct pg_session *session;
     struct pg_query query;

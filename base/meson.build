@@ -14,6 +14,7 @@ net = static_library('net', 'certificate_check.c', 'certificates.c', 'json_strea
 net_dep = declare_dependency(link_with: net, dependencies: [base_dep, uv, openssl])
 
 # The PostgreSQL client, apart: the command line and the pure rooms do without libpq.
-pg = static_library('pg', 'pg_blocking.c', 'pg_conninfo.c', 'pg_knock.c', 'pg_session.c', 'pg_spares.c', 'pg_target.c',
+pg = static_library('pg', 'pg_audit.c', 'pg_blocking.c', 'pg_conninfo.c', 'pg_knock.c', 'pg_session.c', 'pg_spares.c',
+  'pg_target.c',
   include_directories: root, dependencies: [net_dep, pq])
 pg_dep = declare_dependency(link_with: pg, dependencies: [net_dep, pq])

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include "base/pg_audit.h"
 #include "base/pg_spares.h"
 #include "base/resolve.h"
 #include "base/text.h"
@@ -59,7 +60,9 @@ struct pg_session {
     int socket_error;         /* errno; 0: none. */
     struct error reason;      /* What the server said before it closed. code 0: nothing. */
     struct pg_query *queries; /* The first is on the wire when BUSY. */
-    pg_session_cb on_open;    /* NULL: was called. */
+    bool is_switching;        /* Or still the statement of @audit that precedes it, within the same deadline. */
+    struct pg_audit audit;
+    pg_session_cb on_open; /* NULL: was called. */
     void *on_open_data;
     pg_session_cb on_end;
     void *on_end_data;
@@ -388,16 +391,34 @@ static void start(struct pg_session *session)
 
 /* --- Statements */
 
-static void send_query(struct pg_session *session)
+static void send_text(struct pg_session *session, const char *sql)
 {
-    session->state = BUSY;
-    set_deadline(session, session->queries->deadline_ms);
-    wait_until_deadline(session, UINT64_MAX);
-    if (PQsendQuery(session->conn, session->queries->sql) == 0) {
+    if (PQsendQuery(session->conn, sql) == 0) {
         end_broken(session);
         return;
     }
     wait_for(session, PQflush(session->conn) > 0 ? UV_READABLE | UV_WRITABLE : UV_READABLE);
+}
+
+static void send_query(struct pg_session *session)
+{
+    const struct pg_query *query = session->queries;
+    const char *before = pg_audit_switch_sql(&session->audit, session->conn, query->is_probe, uv_now(session->loop));
+    session->state = BUSY;
+    session->is_switching = before != NULL;
+    set_deadline(session, query->deadline_ms);
+    wait_until_deadline(session, UINT64_MAX);
+    send_text(session, before != NULL ? before : query->sql);
+}
+
+static void on_switched(struct pg_session *session)
+{
+    struct pg_query *query = session->queries;
+    pg_audit_note_switch(&session->audit, query->result, query->is_probe, uv_now(session->loop));
+    PQclear(query->result);
+    query->result = NULL;
+    session->is_switching = false;
+    send_text(session, query->sql);
 }
 
 static bool is_error(const PGresult *result)
@@ -413,7 +434,7 @@ static void keep_result(struct pg_session *session, PGresult *result)
     if (is_error(result)) {
         on_notice(session, result);
     }
-    bool is_other = query->result != NULL && query->n_others > 0;
+    bool is_other = query->result != NULL && query->n_others > 0 && !session->is_switching;
     if (is_error(query->result) || (is_other && is_error(result))) {
         PQclear(result);
     } else if (is_other) {
@@ -491,6 +512,8 @@ static void advance_queries(struct pg_session *session, int events)
     }
     if (broken || session->reason.code != 0 || PQstatus(session->conn) == CONNECTION_BAD) {
         end_broken(session);
+    } else if (answered && session->is_switching) {
+        on_switched(session);
     } else if (answered && session->state == BUSY) {
         on_answered(session);
     } else {
@@ -602,7 +625,8 @@ int pg_session_query(struct pg_session *session, struct pg_query *query, const c
     if (copy == NULL) {
         return ERR_NOMEM;
     }
-    *query = (struct pg_query){.data = query->data, .sql = copy, .deadline_ms = deadline_ms, .cb = cb};
+    *query = (struct pg_query){
+        .data = query->data, .is_probe = query->is_probe, .sql = copy, .deadline_ms = deadline_ms, .cb = cb};
     struct pg_query **last = &session->queries;
     while (*last != NULL) {
         last = &(*last)->next;

@@ -41,7 +41,8 @@ void pg_session_on_end(struct pg_session *session, pg_session_cb on_end, void *d
 
 /* Embedded by the caller, who keeps it until the callback. */
 struct pg_query {
-    void *data; /* For the caller; never read here. */
+    void *data;    /* For the caller; never read here. */
+    bool is_probe; /* Set by the caller: it changes nothing, and stays out of the log. Never through a pooler. */
 
     /* Valid inside the callback. */
     PGresult *result;  /* Of the last statement; NULL where none came. Freed when the callback returns. */

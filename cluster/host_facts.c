@@ -81,6 +81,7 @@ const char host_facts_sql[] =
     "  IF need.refresh ~ ' RESET ' AND is_old AND need.wants IS NULL AND scope ~ 'record'"
     "  AND current_setting('transaction_read_only') = 'off' THEN"
     "   EXECUTE format('ALTER DATABASE %I SET pgregent.collation_version = %L', current_database(), has);"
+    "   RAISE LOG 'pgregent: ALTER DATABASE % SET pgregent.collation_version = %', current_database(), has;"
     "   need.wants := has; END IF;"
     "  facts := facts || jsonb_build_object(left(concat_ws(' ', need.kind, need.name, 'of version ' || suffix), 150),"
     "   jsonb_strip_nulls(jsonb_build_object('has', left(has, 60), 'wants', left(need.wants, 60), 'error', error,"

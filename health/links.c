@@ -99,7 +99,7 @@ static void open_link(struct watched *node, struct link **slot, pg_session_cb on
 {
     struct link *link = *slot = allocate(sizeof *link);
     link->node = node;
-    link->query.data = link;
+    link->query = (struct pg_query){.data = link, .is_probe = true};
     link->waiting = true;
     link->on_open = on_open;
     dial(link);

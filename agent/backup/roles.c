@@ -6,6 +6,7 @@
 #include "agent/backup/scratch.h"
 #include "base/json_stream.h"
 #include "base/passfile.h"
+#include "base/pg_audit.h"
 #include "base/pg_blocking.h"
 #include "base/pg_options.h"
 #include "base/scram.h"
@@ -28,9 +29,10 @@ static void put_role(struct job *job, PGconn *connection, const char *name, cons
                      const char *verifier)
 {
     run(job, connection,
-        TEXT("DO $$BEGIN IF to_regrole('%1$s') IS NULL THEN CREATE ROLE %1$s; END IF; END$$;"
-             "ALTER ROLE %1$s LOGIN %2$s PASSWORD '%3$s' VALID UNTIL 'infinity'",
-             name, options, verifier));
+        TEXT("DO $$BEGIN IF to_regrole('%1$s') IS NULL THEN CREATE ROLE %1$s; END IF; END$$", name));
+    run(job, connection, TEXT(PG_HIDE_STATEMENTS_SQL PG_LOG_PASSWORD_FORMAT, "ALTER", name));
+    run(job, connection, TEXT("ALTER ROLE %s LOGIN %s PASSWORD '%s' VALID UNTIL 'infinity'", name, options, verifier));
+    run(job, connection, "RESET ALL");
 }
 
 void roles_renew(struct job *job, const json_t *server)
@@ -46,7 +48,7 @@ void roles_renew(struct job *job, const json_t *server)
         ARGUMENTS("host", "port", "dbname", "options"),
         ARGUMENTS(
             json_text_at(server, "socket_dir"), TEXT("%" PRIu64, json_count_at(server, "port")), "postgres",
-            "-c default_transaction_read_only=off -c log_min_error_statement=panic -c log_statement=none"
+            "-c default_transaction_read_only=off"
             " -c client_min_messages=warning -c session_preload_libraries= -c session_replication_role=replica " PG_OWN_OPTIONS),
         0);
     run(job, connection, "BEGIN");

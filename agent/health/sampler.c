@@ -231,7 +231,7 @@ static void send_question(struct sampler *sampler)
         sql = text_format(renaming, sizeof renaming, "SET application_name = '%s'; %s", sampler->name, sql);
         (void)memcpy(sampler->session_name, sampler->name, sizeof sampler->name);
     }
-    sampler->query.data = sampler;
+    sampler->query = (struct pg_query){.data = sampler, .is_probe = true};
     sampler->asked_ms = clock_now_ms();
     if (pg_session_query(sampler->session, &sampler->query, sql, SAMPLE_TIMEOUT_MS, on_answer) != ERR_OK) {
         fail(sampler, NULL);

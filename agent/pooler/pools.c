@@ -468,7 +468,8 @@ void pools_tick(const struct agent *agent)
 {
     if (pools.agent == NULL) {
         pools.agent = agent;
-        pools.local = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting};
+        pools.local = (struct asker){
+            .loop = agent->loop, .timeout_ms = TIMEOUT_MS, .greeting = greeting, .is_probe = true};
         pools.primary = pools.local;
     }
     if (pools.confirmed_ms == 0 || *agent->config.pooler_users == '\0') {

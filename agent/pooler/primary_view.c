@@ -78,6 +78,7 @@ void primary_view_ask(struct asker *asker, const struct agent_config *config, co
                                      .dbname = "postgres",
                                      .application_name = ASKER_SESSION_NAME,
                                      .dsn = config->pooler_primary_dsn};
+    asker->is_probe = true;
     asker_ask(asker, &target, sql, cb);
 }
 

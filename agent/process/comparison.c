@@ -142,6 +142,7 @@ static void on_open(struct pg_session *session, void *data, const struct error *
 {
     struct standby *standby = data;
     standby->query.data = standby;
+    standby->query.is_probe = true;
     if (err != NULL ||
         pg_session_query(session, &standby->query, standby_sql, TIMEOUT_MS, on_answer) != ERR_OK) {
         give_up(standby, err != NULL ? err : &(struct error){.code = ERR_CLOSED});
@@ -246,6 +247,7 @@ static void on_compared(const PGresult *result, const struct error *err)
     if (*comparison.sql == '\0') {
         finish(NULL);
     } else {
+        comparison.asker.is_probe = false;
         asker_ask_more(&comparison.asker, comparison.sql, on_renamed);
     }
 }
@@ -268,7 +270,7 @@ static void compare(uint64_t now)
         text_append(comparison.sql, SQL_SIZE,
                     " 0 FROM (SELECT lsn, left(pg_walfile_name(lsn), 8) AS timeline"
                     " FROM pg_current_wal_flush_lsn() AS lsn) AS own");
-        comparison.is_busy = true;
+        comparison.is_busy = comparison.asker.is_probe = true;
         comparison.compared_ms = now;
         asker_ask_local(&comparison.asker, &comparison.agent->config, "postgres", comparison.sql,
                         on_compared);

@@ -295,7 +295,7 @@ void host_facts_tick(const struct agent *agent)
     host.config = &agent->config;
     host.asker.loop = agent->loop;
     host.asker.timeout_ms = TIMEOUT_MS;
-    host.asker.loads_no_library = true;
+    host.asker.loads_no_library = host.asker.is_probe = true;
     if (!local->is_running || strcmp(local->start_time, host.start_time) != 0) {
         const bool runs = postmaster_read(agent->config.data_dir, &postmaster);
         note_server(runs ? &postmaster : NULL);

@@ -22,7 +22,8 @@ static const char greeting[] =
 
 static struct {
     struct asker asker;
-    bool is_busy, has_complained, may_read_archive;
+    bool is_busy, has_complained;
+    const char *asked, *completed; /* The queries of complete_grants(). */
     uint64_t due_ms, grant_due_ms;
     char sql[PATH_MAX];
 } database;
@@ -58,6 +59,7 @@ static void report(const char *done, const struct error *err)
 static void on_granted(const PGresult *result, const struct error *err)
 {
     (void)result;
+    database.completed = NULL; /* The roles' settings went with the old database. */
     report("granted pgregent's roles their privileges in the new database postgres", err);
 }
 
@@ -87,33 +89,48 @@ static void on_missing(const PGresult *result, const struct error *err)
     }
 }
 
-static void on_archive_granted(const PGresult *result, const struct error *err)
+static void on_completed(const PGresult *result, const struct error *err)
 {
     (void)result;
-    database.may_read_archive = err == NULL;
+    database.completed = err == NULL ? database.asked : NULL;
     finish();
 }
 
-/* Standbys read the archive of pgregent's backups through a restore_command, which the controllers set and clear. */
-static void grant_for_archive(const struct agent *agent, const struct routing *routing)
+/* They run outside a DO, where log_statement = ddl would miss them. */
+static void on_grants_listed(const PGresult *result, const struct error *err)
 {
+    if (err == NULL && PQntuples(result) == 1 && *PQgetvalue(result, 0, 0) != '\0') {
+        asker_ask_more(&database.asker, PQgetvalue(result, 0, 0), on_completed);
+    } else {
+        on_completed(result, err);
+    }
+}
+
+/* An earlier release has not exempted the probes. And standbys read the archive of pgregent's backups through a
+ * restore_command, which the controllers set and clear. */
+static void complete_grants(const struct agent *agent, const struct routing *routing)
+{
+    static const char plain_sql[] = MISSING_EXEMPTIONS_SQL;
+    static const char archive_sql[] = "SELECT concat((" MISSING_EXEMPTIONS_SQL "), (SELECT '" GRANT_FOR_ARCHIVE_SQL
+                                      "' WHERE NOT has_parameter_privilege('" INIT_CONTROLLER_ROLE
+                                      "', 'restore_command', 'ALTER SYSTEM')))";
     if (!routing_is_primary(routing, clock_now_ms())) {
-        database.may_read_archive = false;
-    } else if (!database.may_read_archive && !database.is_busy && routing->local.version >= 150000 &&
-               clock_now_ms() >= database.grant_due_ms && path_exists(INIT_REPLICATION_PASSFILE) &&
-               path_exists(TEXT("%s/" BACKUP_ID_IN_USE, agent->config.state_dir))) {
-        database.grant_due_ms = clock_now_ms() + PATIENCE_MS;
-        ask(agent, "postgres",
-            "DO $$BEGIN IF NOT has_parameter_privilege('" INIT_CONTROLLER_ROLE
-            "', 'restore_command', 'ALTER SYSTEM') THEN " GRANT_FOR_ARCHIVE_SQL "; END IF; END$$",
-            on_archive_granted);
+        database.completed = NULL;
+    } else if (database.completed != archive_sql && !database.is_busy && clock_now_ms() >= database.grant_due_ms) {
+        const bool has_archive = routing->local.version >= 150000 &&
+                                 path_exists(TEXT("%s/" BACKUP_ID_IN_USE, agent->config.state_dir));
+        database.asked = has_archive ? archive_sql : plain_sql;
+        if (database.asked != database.completed && path_exists(INIT_REPLICATION_PASSFILE)) {
+            database.grant_due_ms = clock_now_ms() + PATIENCE_MS;
+            ask(agent, "postgres", database.asked, on_grants_listed);
+        }
     }
 }
 
 void own_database_tick(const struct agent *agent)
 {
     const struct routing *routing = health_routing();
-    grant_for_archive(agent, routing);
+    complete_grants(agent, routing);
     if (database.due_ms == 0 || routing->local.is_running || routing->local.epoch == 0 ||
         routing->notes.is_paused || strcmp(routing->primary, agent->config.node) != 0) {
         database.due_ms = clock_now_ms() + PATIENCE_MS;

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/passfile.h"
+#include "base/pg_audit.h"
 #include "base/scram.h"
 #include "cluster/passwords.h"
 
@@ -30,10 +31,7 @@ static const char *const role_names[ROLE_NR] = {INIT_CONTROLLER_ROLE, INIT_REPLI
 /* No standby may be able to log in and confirm the commit. No log or statistics view gets a verifier. */
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET synchronous_commit = local; SET lock_timeout = 1000;"
-    " SET default_transaction_read_only = off; SET log_statement = none; SET log_min_error_statement = panic;"
-    " SET log_min_duration_statement = -1; SET log_min_duration_sample = -1;"
-    " SET log_transaction_sample_rate = 0; SET debug_print_parse = off; SET track_activities = off;"
-    " SET pg_stat_statements.track_utility = off; SET pgaudit.log = none;"
+    " SET default_transaction_read_only = off; SET pgaudit.log = none; SET log_duration = off;" PG_HIDE_STATEMENTS_SQL
     " PREPARE roles AS SELECT rolname, rolpassword, format('ALTER ROLE %I %sSUPERUSER PASSWORD %L;', rolname,"
     "  CASE WHEN NOT rolsuper THEN 'NO' END, rolpassword),"
     " substring(shobj_description(oid, 'pg_authid') FROM '^" PASSWORDS_COMMENT "([0-9]{1,15})$'),"
@@ -84,8 +82,9 @@ static void append(char sql[SQL_SIZE], const char *statement)
 
 static void append_comment(char sql[SQL_SIZE], int64_t generation)
 {
-    append(sql, TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS '" PASSWORDS_COMMENT "%" PRId64 "'",
+    append(sql, TEXT("COMMENT ON ROLE " INIT_REPLICATION_ROLE " IS '" PASSWORDS_COMMENT "%" PRId64 "';",
                      generation));
+    append(sql, PG_LOG_SQL("COMMENT ON ROLE " INIT_REPLICATION_ROLE));
 }
 
 /* --- A rotation */
@@ -108,6 +107,7 @@ static void rotate(const struct state *now)
         if (now->exists[role]) {
             append(roles.order.sql, TEXT("ALTER ROLE %s PASSWORD '%s' VALID UNTIL 'infinity';",
                                          role_names[role], roles.order.verifiers[role]));
+            append(roles.order.sql, TEXT(PG_LOG_PASSWORD_FORMAT, "ALTER", role_names[role]));
         }
     }
     append_comment(roles.order.sql, roles.order.generation);
@@ -240,6 +240,7 @@ static void read_role(const PGresult *result, int row, enum role role, struct st
     state->exists[role] = true;
     (void)text_format(state->verifiers[role], SCRAM_TEXT_SIZE, "%s", PQgetvalue(result, row, VERIFIER));
     append(state->sql, PQgetvalue(result, row, ALTER));
+    append(state->sql, TEXT(PG_LOG_PASSWORD_FORMAT, "ALTER", role_names[role]));
     if (role == CONTROLLER) {
         state->settings_xid = strtoull(PQgetvalue(result, row, SETTINGS), NULL, 10);
     }

@@ -16,6 +16,7 @@ static const char question[] = "SELECT datname, string_agg(quote_ident(subname),
 static const char change[] =
     "SET synchronous_commit = local; SET lock_timeout = 1000; DO $$DECLARE name name; BEGIN"
     " FOR name IN SELECT subname FROM " DEFAULTS_SQL " AND datname = current_database() LOOP"
+    " RAISE LOG 'pgregent: ALTER SUBSCRIPTION % SET (synchronous_commit = on)', name;" /* A DO is not DDL. */
     " EXECUTE format('ALTER SUBSCRIPTION %I SET (synchronous_commit = on)', name); END LOOP; END$$";
 
 static struct {
@@ -61,6 +62,7 @@ static void on_found(const PGresult *result, const struct error *err)
     (void)text_format(subscriptions.database, sizeof subscriptions.database, "%s", PQgetvalue(result, 0, 0));
     (void)text_format(subscriptions.names, sizeof subscriptions.names, "%s", PQgetvalue(result, 0, 1));
     asker_hang_up(&subscriptions.asker);
+    subscriptions.asker.is_probe = false;
     subscriptions.asker.greeting = "SET default_transaction_read_only = off"; /* Of that database. */
     asker_ask_local(&subscriptions.asker, subscriptions.config, subscriptions.database, change, on_changed);
 }
@@ -78,6 +80,6 @@ void subscriptions_tick(const struct agent *agent)
     subscriptions.workers = workers;
     subscriptions.due_ms = now + LOOK_EVERY_MS;
     subscriptions.is_busy = true;
-    subscriptions.asker = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS};
+    subscriptions.asker = (struct asker){.loop = agent->loop, .timeout_ms = TIMEOUT_MS, .is_probe = true};
     asker_ask_local(&subscriptions.asker, &agent->config, "postgres", question, on_found);
 }

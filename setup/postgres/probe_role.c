@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "cluster/grants.h"
 #include "setup/credentials/verifier.h"
 #include "setup/postgres/server.h"
 
@@ -35,11 +36,10 @@ static const char *current_verifier(const struct setup *setup)
 
 static bool role_is_current(const struct setup *setup, struct session *session)
 {
-    return session_holds(session,
-                         text_printf("EXISTS (SELECT FROM pg_authid WHERE rolname = '" PROBE_ROLE "'"
-                                     " AND rolcanlogin AND rolpassword = %s"
-                                     " AND has_database_privilege(oid, '" PROBE_DATABASE "', 'CONNECT'))",
-                                     session_literal(session, current_verifier(setup))));
+    const char *stored =
+        session_run(session, "SELECT rolpassword FROM pg_authid WHERE rolname = '" PROBE_ROLE "' AND rolcanlogin"
+                             " AND has_database_privilege(oid, '" PROBE_DATABASE "', 'CONNECT')");
+    return strcmp(stored, current_verifier(setup)) == 0;
 }
 
 /* On a host that has been set up before. */
@@ -96,12 +96,10 @@ static int run_probe(struct setup *setup, struct error *err)
     if (!setup->host.is_witness && server_is_running(setup)) {
         struct session session = session_open(setup, "postgres", err);
         if (session_holds(&session, "NOT pg_is_in_recovery()") && !role_is_current(setup, &session)) {
-            bool exists = session_holds(&session, "to_regrole('" PROBE_ROLE "') IS NOT NULL");
-            (void)session_run(&session,
-                              "%s ROLE " PROBE_ROLE " LOGIN NOSUPERUSER NOREPLICATION PASSWORD %s;"
-                              "GRANT CONNECT ON DATABASE " PROBE_DATABASE " TO " PROBE_ROLE,
-                              exists ? "ALTER" : "CREATE",
-                              session_literal(&session, current_verifier(setup)));
+            (void)session_run(&session, "BEGIN");
+            session_put_role(&session, PROBE_ROLE, "NOSUPERUSER NOREPLICATION", current_verifier(setup));
+            (void)session_run(&session, "GRANT CONNECT ON DATABASE " PROBE_DATABASE " TO " PROBE_ROLE "; %s COMMIT",
+                              session_run(&session, "%s", MISSING_EXEMPTIONS_SQL));
         }
         rv = session_close(&session);
     }

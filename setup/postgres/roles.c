@@ -12,16 +12,13 @@ static bool plan_roles(struct setup *setup)
             setup->bundle.version < 15 ? " (a superuser, as this version requires)"
             : setup->host.has_archive  ? " (which may set restore_command, and so run programs as the server)"
                                        : "");
+        plan_add(setup, "Exempt pgregent's probes from pgaudit, log_statement and the logging of durations. "
+                        "Its changes are still logged.");
+    }
+    if (setup->host.is_founder && setup->bundle.version < 15) {
+        plan_add(setup, "Let the agent store the parameter pgregent.collation_version in each database.");
     }
     return setup->host.is_founder;
-}
-
-/* The server gets only the verifier. */
-static void create_role(struct session *session, const char *name, const char *options, const char *password)
-{
-    bool exists = session_holds(session, text_printf("to_regrole('%s') IS NOT NULL", name));
-    (void)session_run(session, "%s ROLE %s LOGIN %s PASSWORD %s", exists ? "ALTER" : "CREATE", name, options,
-                      session_literal(session, verifier_format(password)));
 }
 
 static void grant_for_version(const struct setup *setup, struct session *session)
@@ -46,15 +43,15 @@ static int run_roles(struct setup *setup, struct error *err)
     const struct bundle *bundle = &setup->bundle;
     struct session session = session_open(setup, "postgres", err);
     (void)session_run(&session, "BEGIN");
-    create_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
-                bundle->controller_password);
-    create_role(&session, REPLICATION_ROLE, "REPLICATION", bundle->replication_password);
+    session_put_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
+                     verifier_format(bundle->controller_password));
+    session_put_role(&session, REPLICATION_ROLE, "REPLICATION", verifier_format(bundle->replication_password));
     (void)session_run(&session, GRANTS_SQL);
     if (*bundle->client_method != '\0') {
         (void)session_run(&session, POLICY_GRANTS_SQL);
     }
     grant_for_version(setup, &session);
-    (void)session_run(&session, "COMMIT");
+    (void)session_run(&session, "%s COMMIT", session_run(&session, "%s", MISSING_EXEMPTIONS_SQL));
     return session_close(&session);
 }
 
@@ -77,8 +74,7 @@ static int run_application(struct setup *setup, struct error *err)
                       text_printf("NOT EXISTS (SELECT FROM pg_roles WHERE rolname = '%s')", name))) {
         const char *verifier = keep_memory(
             PQencryptPasswordConn(session.conn, setup->wishes.application_password, name, "scram-sha-256"));
-        (void)session_run(&session, "CREATE ROLE \"%s\" LOGIN PASSWORD %s", name,
-                          session_literal(&session, verifier));
+        session_put_role(&session, name, "", verifier);
     }
     if (session_holds(&session,
                       text_printf("NOT EXISTS (SELECT FROM pg_database WHERE datname = '%s')", name))) {

@@ -80,14 +80,13 @@ int server_ask_setting(const struct setup *setup, const char *name, const char *
 static const char *local_conninfo(const struct setup *setup)
 {
     const char *user = getenv("PGUSER"), *directory = read_lock(setup, LOCK_SOCKET_DIR);
-    /* A commit must not wait for a standby that has yet to join, and a failed statement must not log a verifier.
+    /* A commit must not wait for a standby that has yet to join.
      * A database's owner may have set a search_path or a role for everyone who logs in to it. */
     return text_printf(
         "host=%s hostaddr='' port=%s user=%s passfile=%s connect_timeout=30 client_encoding=UTF8"
         " application_name=pgregent_setup target_session_attrs=any"
         " options='-c search_path=pg_catalog -c role=none -c synchronous_commit=local -c statement_timeout=0"
-        " -c default_transaction_read_only=off -c client_min_messages=error -c log_statement=none"
-        " -c log_min_duration_statement=-1 -c log_min_error_statement=panic'",
+        " -c default_transaction_read_only=off -c client_min_messages=error'",
         quote_setting(*directory == '\0' ? "localhost" : directory),
         quote_setting(read_lock(setup, LOCK_PORT)), quote_setting(user != NULL ? user : setup->postgres.name),
         quote_setting(text_printf("%s/.pgpass", setup->postgres.home)));

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/pg_audit.h"
 #include "base/pg_blocking.h"
 #include "setup/postgres/server.h"
 
@@ -51,6 +52,16 @@ const char *session_run(struct session *session, const char *format, ...)
     const char *value = *query(session, format, args);
     va_end(args);
     return value == NULL ? "" : value;
+}
+
+void session_put_role(struct session *session, const char *name, const char *options, const char *verifier)
+{
+    const char *verb =
+        session_holds(session, text_printf("to_regrole('\"%s\"') IS NULL", name)) ? "CREATE" : "ALTER";
+    (void)session_run(session, PG_HIDE_STATEMENTS_SQL);
+    (void)session_run(session, "%s ROLE \"%s\" LOGIN %s PASSWORD %s", verb, name, options,
+                      session_literal(session, verifier));
+    (void)session_run(session, PG_LOG_PASSWORD_FORMAT "RESET ALL", verb, name);
 }
 
 bool session_holds(struct session *session, const char *condition)

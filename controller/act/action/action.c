@@ -313,6 +313,7 @@ void action_ask(struct action *action, struct pg_session *session, int next, con
         return;
     }
     action->answer = NULL; /* It may be one that came ahead, which is freed now. */
+    action->query.is_probe = action->is_probing && (server == NULL || server->is_claimed);
     remaining_ms = remaining_ms < LEAST_PATIENCE_MS ? LEAST_PATIENCE_MS : remaining_ms;
     int code = session == NULL ? ERR_CLOSED
                                : ahead_send(&action->ahead, session, &action->query, sql, remaining_ms, on_answer);

@@ -164,6 +164,7 @@ static void replace_group(struct action *action, int next)
     uint32_t owner =
         has_stamp_of_another(action) ? record_find(&action->record, stamp->node) : action->command.node;
     char text[STAMP_SIZE];
+    action->is_probing = false;
     action_ask(action, action->server->session, next, "ALTER SYSTEM SET pgregent.stamp = '%s'",
                stamp_format(action->executor->options.group, &action->record, owner, stamp->epoch,
                             stamp->rule_number, text, sizeof text));

@@ -146,6 +146,7 @@ static void inspect(struct action *owner, uint32_t node)
     const struct command command = {.node = node,
                                     .deadline_ms = is_silent ? SILENT_HOST_PATIENCE_MS : NODE_TIMEOUT_MS};
     struct action *action = action_new(owner->executor, &owner->record, &command, run_inspection);
+    action->is_probing = true;
     action->inspection = owner->inspection;
     action->conclude = conclude_inspection;
     executor_enter(action);

@@ -258,6 +258,7 @@ void archive_look(struct watch *watch, const struct core *core, void (*done)(str
     watch->has_agent = config_has_agents(host->config, core->cluster);
     watch->former = find_former(core);
     struct action *action = action_new(host->executor, &core->record, &command, run_look);
+    action->is_probing = true;
     action->data = watch;
     action->is_leading = true;
     action->conclude = done;

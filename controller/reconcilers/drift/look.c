@@ -88,6 +88,7 @@ void drift_look(struct executor *executor, const struct core *core, bool reads_a
         }
         const struct command command = {.node = i, .deadline_ms = DEADLINE_MS};
         struct action *action = action_new(executor, &core->record, &command, run_node);
+        action->is_probing = true;
         action->data = look;
         action->conclude = conclude_node;
         look->pending++;

@@ -74,6 +74,7 @@ void rehearsal_tick(struct rehearsal *rehearsal, struct executor *executor, cons
         .node = node, .epoch = record->epoch, .rule_number = record->rule_number, .deadline_ms = DEADLINE_MS};
     executor_enter_term(executor, core->term);
     struct action *action = action_new(executor, record, &command, run_rehearsal);
+    action->is_probing = true;
     action->server = executor_server(executor, core->cluster, action->spec);
     action->is_leading = true;
     action->data = rehearsal;

@@ -93,6 +93,7 @@ static json_t *visit_node(struct watch *watch, const struct core *core, uint32_t
          (age_ms >= VISIT_EVERY_MS && watch->host->quiet_ms(watch->host->data, core->cluster) < age_ms))) {
         const struct command command = {.node = node, .deadline_ms = VISIT_MS};
         struct action *action = action_new(watch->host->executor, &core->record, &command, run_visit);
+        action->is_probing = true;
         action->data = visit;
         action->conclude = conclude_visit;
         *visit = (struct visit){true, core->now_ms, watch->survey, visit->unheard_ms, NULL};

@@ -240,6 +240,7 @@ static void start_round(struct cluster *cluster, const struct core *core, uint32
     cluster->n_users++;
     executor_enter_term(executor, core->term);
     struct action *action = action_new(executor, record, &command, run_slots_round);
+    action->is_probing = true;
     action->server = executor_server(executor, record->settings.cluster, action->spec);
     action->data = round;
     action->is_leading = true;

@@ -104,6 +104,7 @@ static void log_change(const struct action *action)
 static void run_change(struct action *action, int step)
 {
     enum { START, CHANGE, RELOAD, DONE };
+    action->is_probing = present_change(action)->kind == CHANGE_ADVANCE; /* That follows every write. */
     switch (step) {
     case START:
         if (present_change(action)->kind == CHANGE_FREE_ROWS) { /* The claimed session must not stream. */
