@@ -9,8 +9,11 @@ enum { N_QUIET_SETTINGS = 4, AGAIN_MS = 30000 };
 #define LATER      "SET LOCAL search_path = pg_catalog; SET LOCAL lock_timeout = 100; "
 #define SET_TO(to) "SELECT pg_catalog.set_config(name, " to ", false) FROM " PG_QUIET_SETTINGS_SQL " WHERE "
 /* So a session that also makes changes has nothing to undo during a failover, unless the server logs. */
-#define IS_LOGGING          "current_setting(name, true) NOT IN (value, '') AND "
-#define WHERE_PERMITTED(sql) {sql "true", sql "pg_catalog.has_parameter_privilege(name, 'SET')"}
+#define IS_LOGGING "current_setting(name, true) NOT IN (value, '') AND "
+#define WHERE_PERMITTED(sql)                                                                                 \
+    {                                                                                                        \
+        sql "true", sql "pg_catalog.has_parameter_privilege(name, 'SET')"                                    \
+    }
 
 const char *pg_audit_switch_sql(struct pg_audit *audit, const PGconn *conn, bool is_probe, uint64_t now_ms)
 {
@@ -25,7 +28,9 @@ const char *pg_audit_switch_sql(struct pg_audit *audit, const PGconn *conn, bool
     const char *superuser = PQparameterStatus(conn, "is_superuser");
     const bool needs_grant = superuser == NULL || strcmp(superuser, "on") != 0;
     return needs_grant && PQserverVersion(conn) < 150000 ? NULL
-                                                         : (!is_probe ? back : was_used ? later : first)[needs_grant];
+                                                         : (!is_probe  ? back
+                                                            : was_used ? later
+                                                                       : first)[needs_grant];
 }
 
 void pg_audit_note_switch(struct pg_audit *audit, const PGresult *result, bool is_probe, uint64_t now_ms)

@@ -46,14 +46,15 @@
 /* Returns the statements, if any are missing, that keep the probes of these roles out of the log. A role that cannot
  * switch for itself (base/pg_audit.h) gets settings: behind a pooler, or before PostgreSQL 15. Each role is marked, so
  * what an operator takes back stays so. */
-#define MISSING_EXEMPTIONS_SQL                                                                               \
-    "SELECT string_agg(format(CASE WHEN name = 'pgregent.exempted' OR rolname = '" PROBE_ROLE "'"            \
-    " OR current_setting('server_version_num')::int < 150000"                                                \
+#define MISSING_EXEMPTIONS_SQL                                                                                 \
+    "SELECT string_agg(format(CASE WHEN name = 'pgregent.exempted' OR rolname = '" PROBE_ROLE "'"              \
+    " OR current_setting('server_version_num')::int < 150000"                                                  \
     " THEN 'ALTER ROLE %I IN DATABASE postgres SET %s = %L;' ELSE 'GRANT SET ON PARAMETER %2$s TO %1$I;' END," \
-    " rolname, name, value), ' ')"                                                                           \
-    " FROM pg_roles, (SELECT * FROM " PG_QUIET_SETTINGS_SQL " UNION VALUES ('pgregent.exempted', 'on')) AS s" \
-    " WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE "')"          \
-    " AND NOT rolsuper AND oid NOT IN"                                                                       \
+    " rolname, name, value), ' ')"                                                                             \
+    " FROM pg_roles, (SELECT * FROM " PG_QUIET_SETTINGS_SQL                                                    \
+    " UNION VALUES ('pgregent.exempted', 'on')) AS s"                                                          \
+    " WHERE rolname IN ('" INIT_CONTROLLER_ROLE "', '" INIT_REPLICATION_ROLE "', '" PROBE_ROLE "')"            \
+    " AND NOT rolsuper AND oid NOT IN"                                                                         \
     " (SELECT setrole FROM pg_db_role_setting WHERE 'pgregent.exempted=on' = ANY (setconfig))"
 
 #endif

@@ -31,7 +31,8 @@ static void put_role(struct job *job, PGconn *connection, const char *name, cons
     run(job, connection,
         TEXT("DO $$BEGIN IF to_regrole('%1$s') IS NULL THEN CREATE ROLE %1$s; END IF; END$$", name));
     run(job, connection, TEXT(PG_HIDE_STATEMENTS_SQL PG_LOG_PASSWORD_FORMAT, "ALTER", name));
-    run(job, connection, TEXT("ALTER ROLE %s LOGIN %s PASSWORD '%s' VALID UNTIL 'infinity'", name, options, verifier));
+    run(job, connection,
+        TEXT("ALTER ROLE %s LOGIN %s PASSWORD '%s' VALID UNTIL 'infinity'", name, options, verifier));
     run(job, connection, "RESET ALL");
 }
 

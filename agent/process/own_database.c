@@ -18,7 +18,8 @@ enum {
 
 /* The standbys may be detached by a failover that is stuck for want of this database. */
 static const char greeting[] =
-    "SET search_path = pg_catalog, pg_temp; SET synchronous_commit = local; SET lock_timeout = 1000";
+    "SET search_path = pg_catalog, pg_temp; SET synchronous_commit = local; SET lock_timeout = 1000;"
+    " SET default_transaction_read_only = off";
 
 static struct {
     struct asker asker;
@@ -111,12 +112,14 @@ static void on_grants_listed(const PGresult *result, const struct error *err)
 static void complete_grants(const struct agent *agent, const struct routing *routing)
 {
     static const char plain_sql[] = MISSING_EXEMPTIONS_SQL;
-    static const char archive_sql[] = "SELECT concat((" MISSING_EXEMPTIONS_SQL "), (SELECT '" GRANT_FOR_ARCHIVE_SQL
-                                      "' WHERE NOT has_parameter_privilege('" INIT_CONTROLLER_ROLE
-                                      "', 'restore_command', 'ALTER SYSTEM')))";
+    static const char archive_sql[] =
+        "SELECT concat((" MISSING_EXEMPTIONS_SQL "), (SELECT '" GRANT_FOR_ARCHIVE_SQL
+        "' WHERE NOT has_parameter_privilege('" INIT_CONTROLLER_ROLE
+        "', 'restore_command', 'ALTER SYSTEM')))";
     if (!routing_is_primary(routing, clock_now_ms())) {
         database.completed = NULL;
-    } else if (database.completed != archive_sql && !database.is_busy && clock_now_ms() >= database.grant_due_ms) {
+    } else if (database.completed != archive_sql && !database.is_busy &&
+               clock_now_ms() >= database.grant_due_ms) {
         const bool has_archive = routing->local.version >= 150000 &&
                                  path_exists(TEXT("%s/" BACKUP_ID_IN_USE, agent->config.state_dir));
         database.asked = has_archive ? archive_sql : plain_sql;

@@ -36,9 +36,9 @@ static const char *current_verifier(const struct setup *setup)
 
 static bool role_is_current(const struct setup *setup, struct session *session)
 {
-    const char *stored =
-        session_run(session, "SELECT rolpassword FROM pg_authid WHERE rolname = '" PROBE_ROLE "' AND rolcanlogin"
-                             " AND has_database_privilege(oid, '" PROBE_DATABASE "', 'CONNECT')");
+    const char *stored = session_run(
+        session, "SELECT rolpassword FROM pg_authid WHERE rolname = '" PROBE_ROLE "' AND rolcanlogin"
+                 " AND has_database_privilege(oid, '" PROBE_DATABASE "', 'CONNECT')");
     return strcmp(stored, current_verifier(setup)) == 0;
 }
 
@@ -98,7 +98,8 @@ static int run_probe(struct setup *setup, struct error *err)
         if (session_holds(&session, "NOT pg_is_in_recovery()") && !role_is_current(setup, &session)) {
             (void)session_run(&session, "BEGIN");
             session_put_role(&session, PROBE_ROLE, "NOSUPERUSER NOREPLICATION", current_verifier(setup));
-            (void)session_run(&session, "GRANT CONNECT ON DATABASE " PROBE_DATABASE " TO " PROBE_ROLE "; %s COMMIT",
+            (void)session_run(&session,
+                              "GRANT CONNECT ON DATABASE " PROBE_DATABASE " TO " PROBE_ROLE "; %s COMMIT",
                               session_run(&session, "%s", MISSING_EXEMPTIONS_SQL));
         }
         rv = session_close(&session);

@@ -43,9 +43,11 @@ static int run_roles(struct setup *setup, struct error *err)
     const struct bundle *bundle = &setup->bundle;
     struct session session = session_open(setup, "postgres", err);
     (void)session_run(&session, "BEGIN");
-    session_put_role(&session, CONTROLLER_ROLE, bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
+    session_put_role(&session, CONTROLLER_ROLE,
+                     bundle->version < 15 ? "REPLICATION SUPERUSER" : "REPLICATION",
                      verifier_format(bundle->controller_password));
-    session_put_role(&session, REPLICATION_ROLE, "REPLICATION", verifier_format(bundle->replication_password));
+    session_put_role(&session, REPLICATION_ROLE, "REPLICATION",
+                     verifier_format(bundle->replication_password));
     (void)session_run(&session, GRANTS_SQL);
     if (*bundle->client_method != '\0') {
         (void)session_run(&session, POLICY_GRANTS_SQL);

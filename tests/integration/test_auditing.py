@@ -21,8 +21,9 @@ def page_with(settings):
     """The quick start on a server that has these from before `init`. The standbys get them with their clones."""
     lines = [f"echo \"{name} = '{value}'\" >>$(echo /var/lib/postgresql/*/main)/postgresql.auto.conf"
              for name, value in settings.items()]
-    lines += ["systemctl restart postgresql@$(ls /etc/postgresql)-main", "pgregent init"]
-    return PAGE.replace("    pgregent init", "\n".join(f"    {line}" for line in lines), 1)
+    lines += ["systemctl restart postgresql@$(ls /etc/postgresql)-main"]
+    before = "".join(f"    {line}\n" for line in lines)
+    return re.sub("    pgregent init.*", lambda init: f"{before}{init[0]} 2>&1 | tee /root/plan", PAGE, count=1)
 
 
 def log(machine):
@@ -45,10 +46,10 @@ def wait_idle_logs(site, seconds, timeout=40):
     wait_for(lambda: check_idle_logs(site, seconds), "nothing but idle logs", timeout)
 
 
-def check_logged(machine, prefixes, *statements):
+def check_logged(machine, prefixes, *statements, start=0):
     for prefix in prefixes:
         for statement in statements:
-            assert re.search(f"{prefix}.*{statement}", log(machine)), f"{machine.name}: {prefix} {statement}"
+            assert re.search(f"{prefix}.*{statement}", log(machine)[start:]), f"{machine.name}: {prefix} {statement}"
 
 
 def secrets(site):
@@ -58,52 +59,66 @@ def secrets(site):
 
 def check_no_secrets(site, known):
     for machine in site.machines:
-        text = machine.run("journalctl --quiet; find /var/log/postgresql /var/log/pgbackrest -type f | xargs cat")
+        text = machine.run("journalctl --quiet; find /var/log -path '/var/log/p*' -type f | xargs cat")
         assert not re.findall(r".{0,200}SCRAM-SHA-256\$\d", text)
         assert not [secret for secret in {*known, *secrets(site), PASSWORD, PASSPHRASE} if secret in text]
 
 
-def run_operations(lab, settings, idle_s):
-    site = BackedUp(lab, page=page_with(settings), version=postgres.version())
-    db1, db2, db3 = site.machines
-    prefixes = ["statement: "] + ["AUDIT: "] * ("pgaudit.log" in settings)
-    known = secrets(site)
+def check_init(site, prefixes):
+    db1 = site.machines[0]
+    plan = " ".join(db1.run("cat /root/plan").split())
+    assert "Exempt pgregent's probes" in plan
+    assert ("pgregent.collation_version" in plan) == (int(site.version) < 15)
     check_logged(db1, prefixes, "GRANT EXECUTE", "ALTER ROLE pgregent_probe IN DATABASE postgres SET pgaudit.log",
                  "ALTER SYSTEM SET synchronous_standby_names", "pg_create_physical_replication_slot")
-    check_logged(db1, ["pgregent: "], 'CREATE ROLE pgregent PASSWORD <REDACTED>')
-    site.cli(f"backup setup {site.repo(repo1_cipher_pass=PASSPHRASE)} --yes")
-    site.cli("config set work_mem=5MB")
-    site.cli("rotate passwords")
-    check_logged(db1, ["pgregent: "], "ALTER ROLE pgregent_replicator PASSWORD <REDACTED>")
-    wait_idle_logs(site, idle_s)
-
-    # The sessions that have just been quiet make these changes.
-    site.switch_over(db2)
-    check_logged(db2, prefixes, r"pg_promote\(false", "ALTER SYSTEM SET synchronous_standby_names")
-    site.wait_healthy(can_fail_over=True)
-    before = {machine: len(log(machine)) for machine in (db1, db3)}
-    with site.without_power(db2):
-        primary = wait_for(lambda: next((machine for machine in before
-                                         if machine.value("SELECT pg_is_in_recovery()") == "f"), None), "a failover")
-    for prefix in prefixes:
-        assert re.search(prefix + r".*pg_promote\(false", log(primary)[before[primary]:])
-        assert all(re.search(prefix + ".*ALTER SYSTEM SET primary_conninfo", log(machine)[start:])
-                   for machine, start in before.items())
-    check_no_secrets(site, known)
-    return site
+    check_logged(db1, ["pgregent: "], "CREATE ROLE pgregent PASSWORD <REDACTED>")
 
 
 @pytest.mark.own_version
 def test_changes_are_audited_but_neither_probes_nor_secrets(lab):
-    run_operations(lab, EVERYTHING | PGAUDIT, 6)
+    site = Installation(lab, page=page_with(EVERYTHING | PGAUDIT), version=postgres.version())
+    db1, db2, _ = site.machines
+    known, prefixes = secrets(site), ["statement: ", "AUDIT: "]
+    check_init(site, prefixes)
+    db1.run("pgregent rotate passwords")
+    check_logged(db1, ["pgregent: "], "ALTER ROLE pgregent_replicator PASSWORD <REDACTED>")
+    wait_idle_logs(site, 6)
+    start = len(log(db2))
+    site.switch_over(db2)  # In sessions that have just been quiet.
+    check_logged(db2, prefixes, r"pg_promote\(false", "ALTER SYSTEM SET synchronous_standby_names", start=start)
+    check_no_secrets(site, known)
 
 
 @pytest.mark.on_request
 @pytest.mark.versions
-def test_the_same_without_pgaudit_and_for_longer(lab):
-    site = run_operations(lab, EVERYTHING, 1)
-    site.wait_healthy(can_fail_over=True)
-    wait_idle_logs(site, 35, timeout=110)
+def test_the_same_without_pgaudit_through_backups_a_failed_rotation_and_a_failover(lab):
+    site = BackedUp(lab, page=page_with(EVERYTHING))
+    db1, db2, db3 = site.machines
+    known = secrets(site)
+    check_init(site, ["statement: "])
+    site.cli(f"backup setup {site.repo(repo1_cipher_pass=PASSPHRASE)} --yes")
+    site.cli("config set work_mem=5MB")
+    check_logged(db3, ["LOG: "], 'parameter "work_mem" changed to "5MB"')
+
+    holder = db1.start(f"{db1._psql()} -c 'BEGIN; ALTER ROLE pgregent_probe LOGIN; SELECT pg_sleep(600)'")
+    sleepers = "FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    wait_for(lambda: db1.value(f"SELECT pid {sleepers}"), "the role is locked")
+    rotation = db1.start("pgregent rotate passwords")
+    wait_for(lambda: "due to lock timeout" in log(db1), "the statement with the verifiers fails", 60, every=0.3)
+    db1.sql(f"SELECT pg_terminate_backend(pid) {sleepers}")
+    holder.communicate()
+    output = rotation.communicate()[0]
+    assert rotation.returncode == 0, output
+    wait_idle_logs(site, 32, timeout=100)  # Long enough for the slowest periodic checks.
+
+    starts = {machine: len(log(machine)) for machine in (db2, db3)}
+    with site.without_power(db1):
+        primary = wait_for(lambda: next((each for each in starts if each.value("SELECT pg_is_in_recovery()") == "f"),
+                                        None), "a failover", 60, every=0.3)
+    check_logged(primary, ["statement: "], r"pg_promote\(false", start=starts[primary])
+    for machine, start in starts.items():
+        check_logged(machine, ["statement: "], "ALTER SYSTEM SET primary_conninfo", start=start)
+    check_no_secrets(site, known)
 
 
 @pytest.mark.on_request

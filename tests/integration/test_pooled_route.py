@@ -121,15 +121,15 @@ def test_the_lists_are_read_only_after_a_change(site):
         return verifier in machine.path("/etc/pgbouncer/userlist.txt").read_text()
 
     def count(statement):
-        return db2.path(db2._log).read_text().count(f"statement: EXECUTE {statement}")
+        return db2.path(db2._log).read_text().count(f"STATEMENT:  EXECUTE {statement}")
 
     verifier = db1.value("SELECT rolpassword FROM pg_authid WHERE rolname = 'visitor'")
-    db2.sql("ALTER SYSTEM SET log_statement = 'all'; SELECT pg_reload_conf()")
+    db2.sql("ALTER SYSTEM SET log_statement_stats = on; SELECT pg_reload_conf()")  # Probes evade log_statement.
     db1.sql("CREATE TABLE unrelated (i int)", "app")
     wait_for(lambda: db1.sql("INSERT INTO unrelated VALUES (1) RETURNING i", "app") and count("digest") >= 3,
              "the agent has seen three writes", every=0.3)
     assert count("catalogs") == 0
-    db2.sql("ALTER SYSTEM RESET log_statement; SELECT pg_reload_conf()")
+    db2.sql("ALTER SYSTEM RESET log_statement_stats; SELECT pg_reload_conf()")
 
     # No write marks the moment at which it expires.
     db1.sql("DO $$ BEGIN EXECUTE format('ALTER ROLE visitor VALID UNTIL %L', now() + '3 s'); END $$")

@@ -234,8 +234,7 @@ void action_fail_again(struct action *action)
 
 static void fail_late(struct action *action)
 {
-    action_fail(action, ERR_TIMEOUT, "timed out%s%s", action->until[0] == '\0' ? "" : ": ",
-                action->until);
+    action_fail(action, ERR_TIMEOUT, "timed out%s%s", action->until[0] == '\0' ? "" : ": ", action->until);
 }
 
 void action_rescue(struct action *action, int step)
@@ -315,8 +314,9 @@ void action_ask(struct action *action, struct pg_session *session, int next, con
     action->answer = NULL; /* It may be one that came ahead, which is freed now. */
     action->query.is_probe = action->is_probing && (server == NULL || server->is_claimed);
     remaining_ms = remaining_ms < LEAST_PATIENCE_MS ? LEAST_PATIENCE_MS : remaining_ms;
-    int code = session == NULL ? ERR_CLOSED
-                               : ahead_send(&action->ahead, session, &action->query, sql, remaining_ms, on_answer);
+    int code = session == NULL
+                   ? ERR_CLOSED
+                   : ahead_send(&action->ahead, session, &action->query, sql, remaining_ms, on_answer);
     if (code != ERR_OK) {
         action_fail(action, code, "%s", error_text(code));
         return;

@@ -45,8 +45,8 @@ struct action {
     const struct node_spec *spec; /* The node it is about; NULL: none. */
     struct server *server;        /* NULL: it changes nothing on a node. */
     bool is_leading;
-    bool is_probing;   /* Its next statements are probes (base/pg_audit.h), except those that claim the node. */
-    uint64_t ticket;   /* Not 0: it runs for the leader, and may act only in the session with this ticket. */
+    bool is_probing; /* Its next statements are probes (base/pg_audit.h), except those that claim the node. */
+    uint64_t ticket; /* Not 0: it runs for the leader, and may act only in the session with this ticket. */
     bool may_reroute;  /* A periodic check: its hooks may correct a frontend. */
     nodeset replicas;  /* Readable then. */
     nodeset silent;    /* Their hosts gave no answer then, so a check hardly waits for them. */
