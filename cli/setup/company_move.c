@@ -9,9 +9,11 @@
  * So every host trusts every server at each moment, wherever the command dies. It keeps no state: a second run, to
  * the same CA or another, takes all steps again. pgregent's own CA for the servers stays trusted, and its certificates
  * are still renewed, because backups use them. The orders travel like those of a renewal (rotate_certificates.c). */
+#include <errno.h>
 #include <openssl/ssl.h>
 #include <poll.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/certificates.h"
 #include "base/clock.h"
@@ -38,7 +40,7 @@ static bool is_plain_path(const char *path)
 int company_choose(const struct cli *cli, struct company *ret_wanted, struct error *err)
 {
     const char *ca = cli->options[OPTION_SERVER_CA], *cert = cli->options[OPTION_SERVER_CERT],
-               *key = cli->options[OPTION_SERVER_KEY], *text;
+               *key = cli->options[OPTION_SERVER_KEY];
     *ret_wanted = (struct company){ca == NULL ? NULL : "", OWN_SERVER_CERT, OWN_SERVER_KEY};
     if (ca != NULL && cli->options[OPTION_SERVER_NAMES] != NULL) {
         return error_set(err, ERR_INVALID, "--server-names cannot be combined with --server-ca");
@@ -55,10 +57,10 @@ int company_choose(const struct cli *cli, struct company *ret_wanted, struct err
                          "--server-cert and --server-key: expected both, as absolute paths outside " ETC_DIR
                          " that consist of letters, digits and /._@+-");
     }
-    if (file_get(ca, &text, err) != ERR_OK) {
-        return ERR_INVALID;
+    if (access(ca, R_OK) != 0) {
+        return error_set(err, ERR_INVALID, "could not read %s: %s", ca, strerror(errno));
     }
-    *ret_wanted = (struct company){pem_keep_certificates(text), cert, key};
+    *ret_wanted = (struct company){pem_keep_certificates(file_text(ca)), cert, key};
     return *ret_wanted->authorities != '\0' && strlen(ret_wanted->authorities) <= AUTHORITIES_SIZE_MOST
                ? ERR_OK
                : error_set(
@@ -126,7 +128,8 @@ static int await_loaded(const json_t *host, const json_t *answer, const X509 *wa
                     err, ERR_TIMEOUT,
                     PROBLEM(.code = "certificate_not_loaded",
                             .message = PHRASE("%.20s still presents its old certificate", program),
-                            .hint = "Its log says why it refused to reload."));
+                            .hint =
+                                "Look for an error in its log, and for a setting in postgresql.auto.conf that overrides the file."));
             }
         }
     }
