@@ -1,9 +1,13 @@
 #include "base/validity.h"
 
+#include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/text.h"
 #include "base/tls.h"
 
 static bool admits_expired_peers;
@@ -37,6 +41,42 @@ int64_t validity_find_overdue(const SSL *ssl, int64_t now_ms, bool *ret_is_own)
         }
     }
     return first_ms;
+}
+
+bool validity_load_pair(SSL_CTX *context, const char *cert, const char *key, const char *user, char *ret_flaw,
+                        size_t size)
+{
+    static char no_passphrase[] = ""; /* Instead of a prompt. */
+    struct stat file;
+    SSL_CTX_set_default_passwd_cb_userdata(context, no_passphrase);
+    *ret_flaw = '\0';
+    if (SSL_CTX_use_certificate_chain_file(context, cert) != 1) {
+        (void)text_format(ret_flaw, size, "%s cannot read a certificate in PEM format from %.150s", user,
+                          cert);
+    } else if (stat(key, &file) != 0 || SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 ||
+               SSL_CTX_check_private_key(context) != 1) {
+        (void)text_format(ret_flaw, size,
+                          "%s cannot read the certificate's key, without a passphrase, from %.150s", user,
+                          key);
+    } else if ((file.st_uid != 0 && file.st_uid != geteuid()) ||
+               (file.st_mode & (file.st_uid == 0 ? 0037 : 0077)) != 0) {
+        (void)text_format(ret_flaw, size, "%.150s is open to other users, or is owned by one", key);
+    }
+    ERR_clear_error();
+    return *ret_flaw == '\0';
+}
+
+bool validity_find_pair_flaw(const char *data_dir, const char *cert, const char *key, char *ret_flaw,
+                             size_t size)
+{
+    SSL_CTX *context = SSL_CTX_new(TLS_server_method());
+    *ret_flaw = '\0';
+    const bool has_flaw =
+        context != NULL &&
+        !validity_load_pair(context, *cert == '/' ? cert : TEXT("%s/%s", data_dir, cert),
+                            *key == '/' ? key : TEXT("%s/%s", data_dir, key), "it", ret_flaw, size);
+    SSL_CTX_free(context);
+    return has_flaw;
 }
 
 void validity_admit_expired_peers(void)

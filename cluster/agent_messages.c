@@ -106,9 +106,12 @@ static const struct field suspect_fields[] = {FIELD_ARRAY(struct suspect_status,
                                               FIELD_END};
 static const struct schema suspect_schema = SCHEMA("suspect", struct suspect_status, suspect_fields);
 
-static const struct field host_fields[] = {
-    FIELD_U64(struct host_status, server), FIELD_U64(struct host_status, survey),
-    FIELD_U64(struct host_status, digest), FIELD_JSON(struct host_status, facts), FIELD_END};
+static const struct field host_fields[] = {FIELD_U64(struct host_status, server),
+                                           FIELD_U64(struct host_status, survey),
+                                           FIELD_U64(struct host_status, digest),
+                                           FIELD_JSON(struct host_status, facts),
+                                           FIELD_TEXT(struct host_status, tls_flaw, .is_prose = true),
+                                           FIELD_END};
 static const struct schema host_schema = SCHEMA("host", struct host_status, host_fields);
 
 static const struct field agent_status_fields[] = {

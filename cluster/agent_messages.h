@@ -142,6 +142,8 @@ struct host_status {
     uint64_t survey; /* The last that it has finished. */
     uint64_t digest; /* 0: the databases have not been visited since that start. */
     json_t *facts;   /* Only if the leader has another digest. */
+    /* Why it would not start with its certificate and key as they are now. */
+    char tls_flaw[AGENT_REASON_SIZE / 2];
 };
 
 struct agent_status {

@@ -12,6 +12,7 @@
 #include "agent/server/server.h"
 #include "agent/server/unit.h"
 #include "agent/settings.h"
+#include "base/validity.h"
 #include "cluster/reasons.h"
 #include "cluster/server_programs.h"
 
@@ -52,12 +53,20 @@ static void check_tls_files(struct job *job, const char *const *options, struct 
     static const char *const settings[] = {"ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file"};
     struct program program;
     const char *value = server_show_with(job, "ssl", options, &program);
-    bool has_tls = value != NULL && strcmp(value, "on") == 0;
+    bool has_tls = value != NULL && strcmp(value, "on") == 0, is_readable = has_tls;
+    char paths[sizeof settings / sizeof settings[0]][PATH_MAX], flaw[PHRASE_SIZE];
     for (size_t i = 0; has_tls && i < sizeof settings / sizeof settings[0]; i++) {
         value = server_show_with(job, settings[i], options, &program);
+        (void)text_format(paths[i], PATH_MAX, "%s", value != NULL ? value : "");
         if (value != NULL && access(TEXT("%s/%s", *value == '/' ? "" : job->data, value), R_OK) != 0) {
             names_add(faults, TEXT(WOULD_NOT_START "it cannot read its %s, %s", settings[i], value));
+            is_readable = false;
         }
+    }
+    value = is_readable ? server_show_with(job, "ssl_passphrase_command", options, &program) : NULL;
+    if (value != NULL && *value == '\0' &&
+        validity_find_pair_flaw(job->data, paths[0], paths[1], flaw, sizeof flaw)) {
+        names_add(faults, TEXT(WOULD_NOT_START "%s", flaw));
     }
 }
 

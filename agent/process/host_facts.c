@@ -14,6 +14,7 @@
 #include "agent/process/parts.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "base/validity.h"
 
 enum {
     TIMEOUT_MS = 10000,
@@ -30,7 +31,9 @@ static const char list_sql[] =
     " pg_stat_get_db_tuples_deleted(d.oid), (SELECT hash_array(ARRAY(SELECT xmin FROM pg_db_role_setting"
     " WHERE setdatabase = d.oid OR datname = 'postgres'))), CASE WHEN datname = 'postgres'"
     " THEN concat(pg_conf_load_time(), hash_array(ARRAY(SELECT xmin FROM pg_database))) END),"
-    " (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'), (SELECT setting FROM pg_config WHERE name = 'SHAREDIR')"
+    " (SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'), (SELECT setting FROM pg_config WHERE name = 'SHAREDIR'),"
+    " CASE WHEN current_setting('ssl')::bool AND current_setting('ssl_passphrase_command') = ''"
+    " THEN current_setting('ssl_cert_file') END, current_setting('ssl_key_file')"
     " FROM pg_database AS d WHERE datallowconn AND datconnlimit <> -2 ORDER BY datname <> 'postgres', d.oid";
 
 static struct {
@@ -41,7 +44,8 @@ static struct {
     json_t *
         databases; /* By name, or "" if they cannot be listed: "facts", "mark", the mark when it was "seen", "at_ms", and whether it is "due". */
     char database[64], sql[16384], libraries[PATH_MAX], shared[PATH_MAX], start_time[TIME_SIZE];
-    uint64_t packages, lsn, written_ms, looked_ms, asked_ms, asked_lsn;
+    char cert[PATH_MAX], key[PATH_MAX]; /* Empty: there is no TLS, or the key has a passphrase. */
+    uint64_t packages, tls_files, lsn, written_ms, looked_ms, asked_ms, asked_lsn;
     uint64_t round_server, round_survey, reloaded_us;
     bool is_busy, wants_all, is_behind;
 } host;
@@ -216,6 +220,8 @@ static void on_listed(const PGresult *result, const struct error *err)
         (void)json_object_set_new_nocheck(databases, name, it);
         (void)text_format(host.libraries, PATH_MAX, "%s", PQgetvalue(result, row, 2));
         (void)text_format(host.shared, PATH_MAX, "%s", PQgetvalue(result, row, 3));
+        (void)text_format(host.cert, PATH_MAX, "%s", PQgetvalue(result, row, 4));
+        (void)text_format(host.key, PATH_MAX, "%s", PQgetvalue(result, row, 5));
     }
     for (unsigned n = 0; err == NULL && n < VISITS_PER_LOOK; n++) {
         (void)json_object_set_new(find_oldest_changed(databases), "due", json_true());
@@ -227,20 +233,36 @@ static void on_listed(const PGresult *result, const struct error *err)
     visit_next();
 }
 
+static uint64_t mark_files(const char *const *paths)
+{
+    uint64_t mark = 1;
+    for (const char *const *path = paths; *path != NULL; path++) {
+        struct stat status = {0};
+        (void)stat(**path == '/' ? *path : TEXT("%s/%s", host.config->data_dir, *path), &status);
+        mark = mark * 31 + status.st_ino + (uint64_t)status.st_ctim.tv_sec + (uint64_t)status.st_ctim.tv_nsec;
+    }
+    return mark;
+}
+
 /* A package manager renames each file into place, which changes its directory. */
 static uint64_t mark_packages(void)
 {
-    uint64_t mark = 1;
-    for (const char *const *path =
-             ARGUMENTS(host.libraries, TEXT("%s/plugins", host.libraries), TEXT("%s/extension", host.shared),
-                       TEXT("%s/tsearch_data", host.shared), "/usr/lib/locale", "/usr/share/zoneinfo",
-                       "/etc/ld.so.cache");
-         *path != NULL; path++) {
-        struct stat status = {0};
-        (void)stat(*path, &status);
-        mark = mark * 31 + (uint64_t)status.st_ctim.tv_sec + (uint64_t)status.st_ctim.tv_nsec;
+    return mark_files(ARGUMENTS(host.libraries, TEXT("%s/plugins", host.libraries),
+                                TEXT("%s/extension", host.shared), TEXT("%s/tsearch_data", host.shared),
+                                "/usr/lib/locale", "/usr/share/zoneinfo", "/etc/ld.so.cache"));
+}
+
+/* A server that refuses new files at a reload goes on with the old ones, and only its next start fails. */
+static void look_at_tls_files(void)
+{
+    const uint64_t mark = *host.cert != '\0' ? mark_files(ARGUMENTS(host.cert, host.key)) : 0;
+    if (mark == 0) {
+        *host.status.tls_flaw = '\0';
+    } else if (mark != host.tls_files) {
+        (void)validity_find_pair_flaw(host.config->data_dir, host.cert, host.key, host.status.tls_flaw,
+                                      sizeof host.status.tls_flaw);
     }
-    return mark;
+    host.tls_files = mark;
 }
 
 static void note_server(const struct postmaster *postmaster)
@@ -278,6 +300,7 @@ static void look(void)
     host.asked_lsn = has_replayed ? 0 : host.asked_lsn;
     host.packages = packages;
     host.looked_ms = now;
+    look_at_tls_files();
     if (host.wants_all || host.is_behind || now < host.written_ms + STATISTICS_MS ||
         local->reloaded_us != host.reloaded_us) {
         host.is_busy = true;

@@ -4,9 +4,9 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/certificates.h"
+#include "base/validity.h"
 #include "setup/credentials/pem.h"
 
 /* The paths of a certificate and its key. NULL: pgregent's. */
@@ -58,23 +58,13 @@ static const char *find_refusal(const struct setup *setup, SSL_CTX *context, con
 /* Why PostgreSQL would not start with it, or with @roots, be refused; NULL: all is well. Run it as the server's user. */
 static const char *find_flaw(const struct setup *setup, struct pair pair, const char *roots)
 {
-    struct stat key;
+    char unloaded[PHRASE_SIZE];
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
-    SSL_CTX_set_default_passwd_cb_userdata(context, (char[]){""}); /* Instead of a prompt. */
     const char *flaw = NULL;
-    if (SSL_CTX_use_certificate_chain_file(context, pair.cert) != 1) {
-        flaw = text_printf("%s cannot read a certificate in PEM format from %.150s", setup->postgres.name,
-                           pair.cert);
+    if (!validity_load_pair(context, pair.cert, pair.key, setup->postgres.name, unloaded, sizeof unloaded)) {
+        flaw = text_printf("%s", unloaded);
     } else if (X509_cmp_current_time(X509_get0_notAfter(SSL_CTX_get0_certificate(context))) <= 0) {
         flaw = text_printf("%.150s has expired", pair.cert);
-    } else if (stat(pair.key, &key) != 0 ||
-               SSL_CTX_use_PrivateKey_file(context, pair.key, SSL_FILETYPE_PEM) != 1 ||
-               SSL_CTX_check_private_key(context) != 1) {
-        flaw = text_printf("%s cannot read the certificate's key, without a passphrase, from %.150s",
-                           setup->postgres.name, pair.key);
-    } else if ((key.st_uid != 0 && key.st_uid != setup->postgres.uid) ||
-               (key.st_mode & (key.st_uid == 0 ? 0037 : 0077)) != 0) {
-        flaw = text_printf("%.150s is open to other users than %s", pair.key, setup->postgres.name);
     } else if (roots != NULL && (flaw = find_refusal(setup, context, roots)) != NULL) {
         flaw = text_printf("%.150s %s", pair.cert, flaw);
     }

@@ -50,6 +50,16 @@ def test_cluster_moves_to_a_company_and_back_under_clients(lab):
     serial = company.install(db1)
     db1.run(f"systemctl reload {db1.unit} pgbouncer")
     wait_for(lambda: served(db1) == {serial}, "the renewed certificate is presented")
+
+    def find_flaws():
+        return [problem["detail"] for problem in db1.status()["problems"]
+                if problem["reason_code"] == "server_would_not_start"]
+
+    db2.run(f"cat >{KEY}; systemctl reload {db2.unit}", db1.run(f"cat {KEY}"))  # The server keeps its old files.
+    assert KEY in wait_for(find_flaws, "status warns of a key that does not match", timeout=60, every=0.5)[0]
+    assert "would not start" in db1.run("pgregent check")
+    company.install(db2)
+    wait_for(lambda: not find_flaws(), "the warning is gone", every=0.5)
     for client in clients:
         client.wait_write()
         assert client.failures() == []
@@ -104,6 +114,8 @@ def test_flawed_files_are_named_and_change_nothing(lab):
                     f"--server-ca /etc/hostname --server-cert {CERT} --server-key {KEY}", "--dry-run",
                     f"--server-ca /root/company.crt --server-cert '/etc/a b' --server-key {KEY}"):
         db1.run(f"pgregent rotate certificates {options}", expect=2)
+    db1.run("openssl x509 -in /root/company.crt -outform der -out /root/der.crt")
+    assert "in PEM format" in db1.run(company.move().replace("company.crt", "der.crt"), expect=2)
     assert "can use certificates from your CA" in db1.run(f"{company.move()} --dry-run")
     assert list_settings(site) == before
 

@@ -113,6 +113,15 @@ static void report_server(const struct contact *contact, const struct core *core
                         "The agent has started it three times in ten minutes, and waits before the next time.",
                     .hint = PHRASE("Find the cause in its log, then %s.", start)));
     }
+    if (status->host.server != 0 && *status->host.tls_flaw != '\0') {
+        problem_list_add(
+            report->problems, REPORT_WARNING, name,
+            PROBLEM(.code = REASON_SERVER_WOULD_NOT_START, .subject = name,
+                    .message = PHRASE("PostgreSQL on %s would not start again with its TLS files", name),
+                    .detail = status->host.tls_flaw,
+                    .hint =
+                        "Correct the certificate and its key, or put the old ones back. Then reload PostgreSQL and PgBouncer."));
+    }
     if (contact->since.full_ms != 0) {
         problem_list_add(
             report->problems, node == core->record.primary ? REPORT_ERROR : REPORT_WARNING, name,
