@@ -108,6 +108,21 @@ static int trust(struct company company, struct error *err)
     return rv;
 }
 
+int reload_server(const struct setup *setup, struct error *err)
+{
+    const char *data = setup->host.data_dir;
+    return PG_CTL(setup, NULL, "status", "-D", data) == ERR_REJECTED
+               ? ERR_OK
+               : PG_CTL(setup, err, "reload", "-D", data);
+}
+
+int reload_pooler(const struct setup *setup, struct error *err)
+{
+    return setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL
+               ? unit_if_active("reload", "pgbouncer", err)
+               : ERR_OK;
+}
+
 /* --- The order */
 
 static int take_step(const struct setup *setup, const char *step, struct company wanted, struct error *err)

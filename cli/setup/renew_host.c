@@ -20,21 +20,6 @@
 
 enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };
 
-int reload_server(const struct setup *setup, struct error *err)
-{
-    const char *data = setup->host.data_dir;
-    return PG_CTL(setup, NULL, "status", "-D", data) == ERR_REJECTED
-               ? ERR_OK
-               : PG_CTL(setup, err, "reload", "-D", data);
-}
-
-int reload_pooler(const struct setup *setup, struct error *err)
-{
-    return setup->host.pooler == POOLER_NEW || strstr(file_text(POOLER_INI), TLS_DIR "/") != NULL
-               ? unit_if_active("reload", "pgbouncer", err)
-               : ERR_OK;
-}
-
 static int update_controllers_copy(struct error *err)
 {
     const char *old = file_text(CONTROLLER_SERVER_CA);

@@ -83,11 +83,11 @@ int company_move(const struct rotation *rotation, json_t *hosts, struct company 
 const char *company_challenge(void);
 int company_obey(const struct setup *setup, const json_t *message, json_t *answer, struct error *err);
 
-/* --- renew_host.c */
-
 /* Each does nothing if that program is down. A PgBouncer that uses no file of ours is left alone. */
 int reload_server(const struct setup *setup, struct error *err);
 int reload_pooler(const struct setup *setup, struct error *err);
+
+/* --- renew_host.c */
 
 /* Answers the message on standard input. Returns an exit code. */
 int answer_rotation(void);
