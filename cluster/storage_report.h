@@ -17,8 +17,8 @@
 #define REPORT_WAL_BUSY  " wal-busy"
 #define REPORT_DATA_BUSY " data-busy" /* The disk of the stalled tablespace, or else of the data directory. */
 /* In their place: Linux does not count that disk's traffic, so it may be busy at any time. */
-#define REPORT_WAL_UNCOUNTED  " wal?-busy"
-#define REPORT_DATA_UNCOUNTED " data?-busy"
+#define REPORT_WAL_UNCOUNTED  " wal0-busy"
+#define REPORT_DATA_UNCOUNTED " data0-busy"
 
 enum { DEFAULT_TABLESPACE_OID = 1663 }; /* pg_default, which stands for the data directory. */
 
