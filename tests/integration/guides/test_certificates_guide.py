@@ -6,8 +6,6 @@ from lab.guides import adapt, blocks, check_output, outputs
 from lab.installation import Installation
 from lab.waits import wait_for
 
-MOVE = "Move to your company's CA"
-
 
 @pytest.mark.on_request
 def test_certificates_guide(lab):
@@ -18,11 +16,11 @@ def test_certificates_guide(lab):
     db1.run(*blocks("certificates.md", "Add DNS names"))
     assert verifies(site, db2, own, f"db2.{NAME}") == [True, True]
 
-    install, move = blocks("certificates.md", MOVE)
+    install, move = blocks("certificates.md", "Move to your company's CA")
     for machine in site.machines:
         company.install(machine, stem="issued")
         machine.run(f"mv /etc/ssl/issued.crt db.crt; mv /etc/ssl/issued.key db.key\n{install}")
-    check_output(*outputs("certificates.md", MOVE), db1.run(move))
+    check_output(*outputs("certificates.md", "Move to your company's CA"), db1.run(move))
     assert verifies(site, db2, company.root) == [True, True]
 
     serial = company.install(db2)
