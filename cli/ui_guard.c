@@ -28,6 +28,13 @@ static bool is_loopback(const char *host)
     return is_port_or_empty(after(host, "127.0.0.1")) || is_port_or_empty(after(host, "localhost"));
 }
 
+/* A browser leaves out the default port, but a proxy may add it. */
+static bool is_proxy(const char *host, const char *origin)
+{
+    const char *name = after(origin, "https://"), *port = name != NULL ? after(host, name) : NULL;
+    return is_same(port, "") || (is_same(port, ":443") && strchr(name, ':') == NULL);
+}
+
 bool ui_is_safe_origin(const char *text)
 {
     const char *host = after(text, "https://");
@@ -59,7 +66,7 @@ struct ui_refusal ui_guard(const struct ui_request *request, const struct ui_acc
 {
     const char *path = request->path, *host = request->host;
     bool is_post = strcmp(request->method, "POST") == 0;
-    if (!is_loopback(host) && !is_same(host, after(access->origin, "https://"))) {
+    if (!is_loopback(host) && !is_proxy(host, access->origin)) {
         return (struct ui_refusal){403, "the Host header must be 127.0.0.1, localhost or the host of --url"};
     }
     if (request->origin != NULL && !is_same(request->origin, access->origin) &&

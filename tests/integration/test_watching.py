@@ -123,20 +123,24 @@ def test_ui_serves_only_its_own_page(group):
         assert process.wait(30) == 0
 
 
-def test_ui_behind_a_proxy_admits_only_its_name(group):
+@pytest.mark.parametrize("port", [":8443", ""])
+def test_ui_behind_a_proxy_admits_only_its_name(group, port):
     for option, value in [("--listen", "db1"), ("--listen", "::"), ("--url", "http://db.example"), ("--url", ""),
                           ("--url", "https://"), ("--url", "https://db.example/page"), ("--url", "https://db:443")]:
         done = group.run("ui", option, value)
         assert done.returncode == 2 and option in done.stderr, value
+    name = f"db.example{port}"
     with running(group, "ui", "--listen", group.operator.address, "--port", "8432", "--url",
-                 "https://db.example:8443/") as (_, output):
-        token = wait_for(lambda: re.search(r"https://db\.example:8443/#token=(\w+)\s", output()), "the address")[1]
-        usual = {"Host": "db.example:8443", "Origin": "https://db.example:8443", "Authorization": f"Bearer {token}"}
+                 f"https://{name}/") as (_, output):
+        token = wait_for(lambda: re.search(rf"https://{name}/#token=(\w+)\s", output()), "the address")[1]
+        usual = {"Host": name, "Origin": f"https://{name}", "Authorization": f"Bearer {token}"}
         for status, headers in [
                 (200, {}),
                 (200, {"Host": "127.0.0.1:8432"}),
                 (401, {"Authorization": "Bearer 0"}),
-                (403, {"Origin": "http://db.example:8443"}),
+                (403 if port else 200, {"Host": "db.example:443"}),
+                (403, {"Host": f"{name}:4430"}),
+                (403, {"Origin": f"http://{name}"}),
                 (403, {"Origin": "https://other.example:8443"}),
                 (403, {"Host": "db.example.other.example:8443"}),
                 (403, {"Host": f"{group.operator.address}:8432"})]:
