@@ -410,6 +410,8 @@ static bool change_rule(struct core *core, struct commands *out)
     /* By an answer from after that time, too: the next rule may be one that degrades. */
     bool is_changing =
         record->n_rules > 1 && view_asked_ms(primary) < core->rules_since_ms + CHANGE_PATIENCE_MS;
+    /* One with too few names cannot be proven, so a complete one need not wait. */
+    is_changing &= newest->n_names >= newest->acks || wanted.n_names < record->settings.acks;
     /* A rule that waits for nobody and was not installed is the mark of a drift: replaced at once. */
     if ((rule_equals(&wanted, newest) && !awaits_first_stamp(core)) || (is_changing && newest->acks > 0)) {
         return false;
