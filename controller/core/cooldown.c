@@ -39,7 +39,7 @@ uint64_t cooldown_left_s(const struct core *core, uint32_t node)
     uint64_t left_ms = 0;
     const struct recovery *past;
     for (unsigned i = 0; (past = recovery_at(&core->record, i)) != NULL; i++) {
-        uint64_t its_ms = past->kind == RECOVERY_FAILOVER ? time_left_ms(core, past) : 0;
+        uint64_t its_ms = past->kind == RECOVERY_FAILOVER && !past->restores ? time_left_ms(core, past) : 0;
         if (its_ms > left_ms && strcmp(past->old_primary_name, view_name(core, node)) == 0) {
             left_ms = its_ms;
         }
