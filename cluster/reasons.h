@@ -134,5 +134,6 @@
 
 /* The reason of the pause in which a restore stops the cluster. */
 #define RESTORE_PAUSE_REASON "a restore is replacing the data"
+#define UPGRADE_PAUSE_REASON "a major upgrade has stopped the servers"
 
 #endif

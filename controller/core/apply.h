@@ -6,6 +6,7 @@
 #include "controller/core/internal.h"
 
 #define DUTY_WHY_RESTORED "the cluster was restored from a backup"
+#define DUTY_WHY_UPGRADED "the cluster was upgraded to another release"
 
 /* --- record_nodes.c */
 

@@ -137,6 +137,7 @@ struct request {
     bool is_unattended; /* For a switchover or failover, as in a recovery. Format 3. */
     /* For a forced failover: @node holds a restored backup with this system identifier (R17). Format 4. */
     uint64_t restored_identifier;
+    bool upgrades; /* As in a recovery. Format 5. */
     struct restart restart;
     struct scheduled_switchover schedule; /* For a switchover: the one that is due; at_ms 0: none. */
 };

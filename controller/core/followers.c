@@ -235,10 +235,12 @@ static bool may_be_acknowledging(const struct core *core, uint32_t node)
            (!is_enforced || (rule_members(newest) & NODE_BIT(node)) != 0);
 }
 
-/* No backup may replace a node that an older rule still names (R11). A short wait spares the primary a copy. */
+/* No backup may replace a node that an older rule still names (R11). A short wait spares the primary a copy. After
+ * an upgrade there is none to make, and the proof needs that node. */
 static bool awaits_proof(const struct core *core, uint32_t node)
 {
     return core->record.nodes[node].duty == DUTY_RECLONE &&
+           !(core->record.recovery.upgrades && record_is_unsettled(&core->record)) &&
            (record_listed(&core->record) & NODE_BIT(node)) != 0 &&
            core->now_ms - core->rules_since_ms < PROOF_WAIT_MS;
 }
@@ -310,7 +312,7 @@ static bool rejoin(struct core *core, struct commands *out)
     const struct seen *source = view_latest(core, record_acting_primary(record));
     for (uint32_t i = 0; i < core->n_slots; i++) {
         const struct node *node = &record->nodes[i];
-        if (!view_exists(core, i) || node->duty == DUTY_NONE || node->fenced ||
+        if (!view_exists(core, i) || node->duty == DUTY_NONE || node->fenced || node->is_kept ||
             i == record_acting_primary(&core->record)) {
             continue;
         }

@@ -69,7 +69,7 @@ static bool describe(const struct record *record, const struct entry *entry, con
     const struct recovery *recovery = &record->recovery;
     const char *node = name_of(record, entry->node), *kind = recovery->restarts ? "restart"
                                                              : recovery->restores
-                                                                 ? "restore"
+                                                                 ? (recovery->upgrades ? "upgrade" : "restore")
                                                                  : recovery_kind_names[recovery->kind];
     switch (entry->kind) {
     case ENTRY_SPEC:

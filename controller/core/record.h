@@ -91,6 +91,7 @@ struct node {
     uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
     bool may_discard;        /* An operator has asked for its duty, so `on_loss: hold` does not apply. */
     uint32_t restored_epoch; /* Of the restore that its data predates, which is kept (R17); 0: none. */
+    bool is_kept; /* It was drained at an upgrade, and is not repaired while it stays so: it has the old release. */
 };
 
 struct frozen {
@@ -145,6 +146,7 @@ struct recovery {
     uint64_t
         down_ms; /* A failover: so long before it began, the old primary was last seen able to commit. 0: unknown. */
     bool restores;         /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
+    bool upgrades;         /* That backup is the primary itself, in a new major release, so nothing is lost. */
     enum doubt doubt;
 };
 

@@ -58,7 +58,7 @@ void history_truncate(struct record *record, uint32_t last)
 {
     const char *why = last != 0 ? "it is on a timeline that was abandoned"
                       : record->recovery.restores
-                          ? DUTY_WHY_RESTORED
+                          ? (record->recovery.upgrades ? DUTY_WHY_UPGRADED : DUTY_WHY_RESTORED)
                           : "a node with an unknown timeline history was chosen as the primary";
     nodeset stranded = last == 0 ? ~(nodeset)0 : 0;
     while (record_knows(record, last + 1) && !MUTANT("r10-not-truncated")) {

@@ -146,6 +146,7 @@ void record_set_duty(struct record *record, struct node *node, enum duty duty, c
     node->duty = duty;
     node->duty_epoch = record->epoch;
     node->may_discard &= duty != DUTY_NONE;
+    node->is_kept &= duty != DUTY_NONE;
     node->restored_epoch = duty != DUTY_NONE ? node->restored_epoch : 0;
     (void)snprintf(node->duty_why, TEXT_SIZE, "%s", why);
     if (duty != DUTY_NONE) {
@@ -167,6 +168,7 @@ bool apply_to_node(struct record *record, const struct entry *entry)
             entry->rule.number > record->rule_number ? entry->rule.number : record->rule_number;
     } else if (entry->kind == ENTRY_DRAIN) {
         node->drained = entry->flag;
+        node->is_kept &= entry->flag;
     } else {
         node->fenced = entry->flag;
     }

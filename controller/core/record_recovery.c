@@ -40,6 +40,7 @@ static void begin_restore(struct record *record, const struct entry *entry)
 {
     struct recovery *recovery = &record->recovery;
     recovery->restores = true;
+    recovery->upgrades = entry->recovery.upgrades;
     recovery->restarts = false;
     recovery->timeline = 0;
     (void)memcpy(recovery->cause, entry->recovery.cause, TEXT_SIZE);
@@ -53,10 +54,12 @@ static void begin_restore(struct record *record, const struct entry *entry)
         }
         const bool is_restored = i == recovery->wanted;
         record_set_duty(record, node, DUTY_RECLONE,
-                        is_restored ? "it holds the restored data, and is not the primary yet"
-                                    : DUTY_WHY_RESTORED);
+                        is_restored          ? "it holds the restored data, and is not the primary yet"
+                        : recovery->upgrades ? DUTY_WHY_UPGRADED
+                                             : DUTY_WHY_RESTORED);
         node->may_discard = true;
         node->restored_epoch = is_restored ? 0 : record->epoch;
+        node->is_kept = recovery->upgrades && node->drained && !is_restored;
         if (is_restored && !MUTANT("r17-same-timeline")) { /* Its new timeline may have that number. */
             node->promoted_epoch = 0;
         }

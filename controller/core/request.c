@@ -339,7 +339,9 @@ static void describe_move(struct core *core, const struct request *request, stru
     if (recovery->restores) {
         (void)snprintf(recovery->cause, TEXT_SIZE, "%.140s, requested by %s", request->text,
                        request->operator_name);
-        (void)snprintf(recovery->loss, TEXT_SIZE, "every commit after the target of the restore");
+        recovery->upgrades = request->upgrades;
+        (void)snprintf(recovery->loss, TEXT_SIZE, "%s",
+                       request->upgrades ? "" : "every commit after the target of the restore");
     } else if (recovery->accept_loss) {
         recovery->kept_lsn = core_loss_bound(core, recovery->wanted, recovery->loss, sizeof recovery->loss);
     }

@@ -171,6 +171,7 @@ static const struct field node_fields[] = {
     FIELD_U32(struct node, promoted_epoch),
     FIELD_BOOL(struct node, may_discard, .since = 3),
     FIELD_U32(struct node, restored_epoch, .since = 4),
+    FIELD_BOOL(struct node, is_kept, .since = 5),
     FIELD_END,
 };
 const struct schema node_schema = SCHEMA("node", struct node, node_fields);
@@ -225,6 +226,7 @@ static const struct field recovery_fields[] = {
     FIELD_BOOL(struct recovery, skips_checkpoint, .since = 3),
     FIELD_U64(struct recovery, down_ms, .since = 4),
     FIELD_BOOL(struct recovery, restores, .since = 4),
+    FIELD_BOOL(struct recovery, upgrades, .since = 5),
     FIELD_ENUM(struct recovery, doubt, doubt_names, .since = 5),
     FIELD_END,
 };
@@ -416,6 +418,7 @@ static const struct field request_fields[] = {
     FIELD_BOOL(struct request, cancels, .since = 2),
     FIELD_BOOL(struct request, is_unattended, .since = 3),
     FIELD_U64(struct request, restored_identifier, .since = 4),
+    FIELD_BOOL(struct request, upgrades, .since = 5),
     FIELD_STRUCT(struct request, restart, restart_schema, .since = 2),
     FIELD_STRUCT(struct request, schedule, schedule_schema, .since = 2),
     FIELD_END,

@@ -71,7 +71,7 @@ static const struct cause_rule {
     /* Only a leader asks the agents, so nobody can tell then whether one has closed its pooler. */
     {CODES(REASON_NO_QUORUM), LINK_ANY, CODES(REASON_FRONTEND_UNREACHABLE)},
     /* A restore that has stopped the cluster */
-    {CODES("restore_running"), LINK_REPLACING,
+    {CODES("restore_running", "major_upgrade_running"), LINK_REPLACING,
      CODES(REASON_CLUSTER_PAUSED, REASON_SERVER_STOPPED, NODE_DOWN, REASON_FAILOVER_BLOCKED, "second_primary",
            "former_primary_unfenced", REASON_STANDBY_NOT_STREAMING, "pool_lists_stale")},
     /* A lost server */
@@ -181,7 +181,8 @@ static bool are_linked(const struct diagnosis_input *input, enum link link, cons
     switch (link) {
     case LINK_ANY: return true;
     case LINK_REPLACING:
-        return (record->paused && strcmp(record->pause_reason, RESTORE_PAUSE_REASON) == 0) ||
+        return (record->paused && (strcmp(record->pause_reason, RESTORE_PAUSE_REASON) == 0 ||
+                                   strcmp(record->pause_reason, UPGRADE_PAUSE_REASON) == 0)) ||
                (record_is_recovering(record) && record->recovery.restores);
     case LINK_NODE: return cause->node != NO_NODE && cause->node == consequence->node;
     case LINK_HOST: return *cause->host != '\0' && strcmp(cause->host, consequence->host) == 0;
@@ -261,7 +262,7 @@ static void join_group(struct item *item)
                                         json_object_get(cause->json, "reason_code"), "subject",
                                         json_object_get(cause->json, "subject")));
     /* Its own hint would have an operator work against the restore. */
-    if (is_among(CODES("restore_running"), cause)) {
+    if (is_among(CODES("restore_running", "major_upgrade_running"), cause)) {
         (void)json_object_set(item->json, "hint", json_object_get(cause->json, "hint"));
     }
     /* Any other cause keeps its level, on which `--wait` and alerts act. */

@@ -361,8 +361,8 @@ static void report_node(struct report *report, uint32_t slot)
     const struct observation *seen = node_recent_answer(core, slot);
     struct node_status status;
     core_node_status(core, slot, &status);
-    if ((slot == record_restarting(report->record) || is_stopped_as_planned(core, slot)) &&
-        node->duty == DUTY_NONE) {
+    if (node->is_kept || ((slot == record_restarting(report->record) || is_stopped_as_planned(core, slot)) &&
+                          node->duty == DUTY_NONE)) {
         return; /* It is down on purpose, and the operation reports its own problems. */
     }
     if (node->fenced) {

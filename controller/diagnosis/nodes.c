@@ -179,7 +179,7 @@ enum repair node_repair(const struct core *core, uint32_t slot, const char **ret
         *ret_failure = node->duty_why;
         return REPAIR_FAILED;
     }
-    if (record_find_hold(record, slot) != NULL) {
+    if (record_find_hold(record, slot) != NULL || node->is_kept) {
         return REPAIR_WAITING;
     }
     /* A rewind that fails for good is followed by a re-clone, so only a re-clone can end the attempts. */

@@ -33,7 +33,7 @@ bool is_busy(const struct core *core)
 const char *recovery_title(const struct recovery *recovery)
 {
     return recovery->restarts   ? "restart"
-           : recovery->restores ? "restore"
+           : recovery->restores ? (recovery->upgrades ? "upgrade" : "restore")
                                 : recovery_kind_names[recovery->kind];
 }
 

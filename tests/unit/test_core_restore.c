@@ -323,6 +323,31 @@ static void test_r17_a_node_that_leaves_and_returns_still_keeps_its_old_data(voi
     assert_int_equal(w->core.record.nodes[PG3].restored_epoch, w->core.record.epoch);
 }
 
+static void test_r17_an_upgrade_loses_nothing_and_leaves_the_drained_standby_alone(void **state)
+{
+    (void)state;
+    struct world *w = new_paused_world();
+    const struct record *record = &w->core.record;
+    w->core.format = 5;
+    ask(w, REQUEST_DRAIN, "pg3", true);
+    is_serving(w, PG1, RESTORED_TIMELINE, 0x1000);
+    submit(w, (struct request){.kind = REQUEST_FAILOVER,
+                               .node = "pg1",
+                               .flag = true,
+                               .committed_epoch = record->committed_epoch,
+                               .restored_identifier = FOREIGN_IDENTIFIER,
+                               .upgrades = true});
+    pass(w, 2000); /* Less than a restore waits before it clones a listed standby. */
+    assert_int_equal(record->recovery.step, STEP_CLOSED);
+    assert_string_equal(record->recovery.loss, "");
+    assert_int_equal(rule_members(record_newest_rule(record)), NODE_BIT(PG2));
+    pass(w, 60000);
+    assert_true(record->nodes[PG3].is_kept && record->nodes[PG3].duty == DUTY_RECLONE);
+    ask(w, REQUEST_DRAIN, "pg3", false);
+    pass(w, 10000);
+    assert_true(!record->nodes[PG3].is_kept && record->nodes[PG3].duty == DUTY_NONE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -342,6 +367,7 @@ int main(void)
         cmocka_unit_test(test_r17_a_second_restore_replaces_the_first),
         cmocka_unit_test(test_r17_a_restore_of_the_old_primary_in_a_stuck_restart_is_no_rollback),
         cmocka_unit_test(test_r17_a_node_that_leaves_and_returns_still_keeps_its_old_data),
+        cmocka_unit_test(test_r17_an_upgrade_loses_nothing_and_leaves_the_drained_standby_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

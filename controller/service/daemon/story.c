@@ -101,7 +101,10 @@ static bool may_lose_commits(const struct story *story, const struct recovery *r
 static void tell_begin(const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
-    if (recovery->kind == RECOVERY_FAILOVER) {
+    if (recovery->upgrades) {
+        tell(core, LOG_LEVEL_INFO, "failover.started", recovery->old_primary, "a new epoch begins for %s",
+             recovery->cause);
+    } else if (recovery->kind == RECOVERY_FAILOVER) {
         tell(core, LOG_LEVEL_WARNING, "failover.started", recovery->old_primary,
              "failover from primary %s started: %s", recovery->old_primary_name, recovery->cause);
     } else {
@@ -131,6 +134,9 @@ static void tell_revoked(const struct story *story, const struct core *core)
     const struct recovery *recovery = &core->record.recovery;
     char names[NAMES_SIZE];
     (void)names_of(core, record_frozen_since(&core->record, recovery->epoch - 1), names);
+    if (recovery->upgrades) { /* Its standbys were stopped. */
+        return;
+    }
     tell(core, LOG_LEVEL_INFO, STEP_EVENT(recovery, "detached"), recovery->old_primary,
          "detached %s from %s%s", names, recovery->old_primary_name,
          may_lose_commits(story, recovery) ? "" : ", which can no longer acknowledge commits");
@@ -206,7 +212,10 @@ static void tell_closed(const struct story *story, const struct core *core)
                                : recovery->doubt == DOUBT_CANCELS
                                    ? "; a commit whose wait a client cancelled may be lost"
                                    : "; commits since the old primary was restored may be lost";
-    if (recovery->candidate == recovery->old_primary && recovery->restarts) {
+    if (recovery->restores && recovery->upgrades) {
+        tell(core, LOG_LEVEL_INFO, "failover.completed", recovery->candidate,
+             "%s serves the new release; no acknowledged commit was lost", primary);
+    } else if (recovery->candidate == recovery->old_primary && recovery->restarts) {
         tell(core, LOG_LEVEL_INFO, "primary.restarted", recovery->candidate, "primary %s was restarted %s",
              primary, took);
     } else if (recovery->candidate == recovery->old_primary) {
@@ -503,7 +512,9 @@ static void note_command(struct story *story, const struct core *core, const str
     } else if (command->kind != COMMAND_REPLY && command->kind != COMMAND_PROPOSE) {
         story->tasks[command->kind][command->node < NODES_MAX ? command->node : NODES_MAX].id = command->id;
     }
-    if (command->kind == COMMAND_REJOIN) {
+    /* A standby that an upgrade has linked only gets its stamp. */
+    if (command->kind == COMMAND_REJOIN &&
+        !(core->record.recovery.upgrades && record_is_unsettled(&core->record))) {
         story->attempts[command->node] = command->hook;
         story->repair_since_ms[command->node] = core->now_ms;
     }
