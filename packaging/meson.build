@@ -20,7 +20,8 @@ install_data('../monitoring/alerts.yaml', '../monitoring/dashboard.json', instal
 
 install_data('systemd/sysusers.conf', rename: 'pgregent.conf', install_dir: paths['sysusersdir'])
 foreach unit : ['pgregentd.service', 'pgregent-agent.service', 'pgregent-certificates.socket',
-    'pgregent-certificates@.service', 'pgregent-rotation.service', 'pgregent-vip.service', 'pgregent-barrier.service']
+    'pgregent-certificates@.service', 'pgregent-rotation.service', 'pgregent-vip.service', 'pgregent-barrier.service',
+    'pgregent-upgrade.socket', 'pgregent-upgrade@.service']
   configure_file(input: 'systemd' / unit + '.in', output: unit, configuration: paths, install_dir: paths['unitdir'])
 endforeach
 

@@ -161,6 +161,9 @@ int survey_witness(struct setup *setup, const char *ca_file, struct error *err);
 
 /* Updates the loaded decisions if the server now runs under another major release. */
 void survey_major_upgrade(struct setup *setup);
+/* As the keys under `postgres` in agent.yaml. */
+json_t *major_upgrade_describe(const struct host *host);
+int major_upgrade_edit_agent_file(const struct host *host, const json_t *before, struct error *err);
 
 /* --- postgres/roles.c */
 

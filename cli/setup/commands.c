@@ -1,5 +1,6 @@
 /* The commands that set up hosts and change the nodes of a cluster. */
 #include "cli/command.h"
+#include "cli/setup/rotation.h"
 #include "cli/setup/internal.h"
 
 static enum omission change_without_arguments(const struct cli *cli)
@@ -16,6 +17,16 @@ static enum omission change_with_only_node(const struct cli *cli)
     USE_AS(                                                                                                  \
         FORCE,                                                                                               \
         "go on even if a rule of pg_hba.conf locks PgBouncer or clients out, port 8008 is in use, or an SELinux label is unexpected")
+
+static enum omission in_upgrade(const struct cli *cli)
+{
+    return cli->n_arguments == 0 && cli->options[OPTION_ANSWER] == NULL ? OMISSION_IN_CHANGE : OMISSION_NONE;
+}
+
+static int run_upgrade_or_answer(struct cli *cli)
+{
+    return cli->options[OPTION_ANSWER] != NULL ? answer_upgrade() : run_upgrade(cli);
+}
 
 const struct command setup_commands[] = {
     {.name = "init",
@@ -121,6 +132,25 @@ const struct command setup_commands[] = {
          "With --server-ca it instead moves PostgreSQL and PgBouncer to certificates that you have put on each host.\n"
          "All hosts must be up for that. It checks the files first, and asks for confirmation on a terminal.",
      .skips_settings = true},
+    {.name = "upgrade",
+     .purpose = PURPOSE_OPERATE,
+     .arguments = "[CLUSTER]",
+     .most = 1,
+     .find_omission = in_upgrade,
+     .options = OPTIONS(
+         {OPTION_TO, "the new major release of PostgreSQL, such as 18", "--to RELEASE"},
+         USE_AS(DRY_RUN, "only check and rehearse, and state the expected pause"),
+         {OPTION_KEEP, "the standby that stays on the old release; default: a spare one", "--keep NODE|none"},
+         USE(ACCEPT_LOSS), USE(YES), USE_AS(CANCEL, "give the upgrade up, if clients have not resumed yet"),
+         USE(REVERT), USE(FINISH),
+         USE_AS(ANSWER, "do root's part on this host; the unit pgregent-upgrade@ runs this")),
+     .run = run_upgrade_or_answer,
+     .summary = "upgrade PostgreSQL to another major release",
+     .more =
+         "Install the new release on every database host first. It checks all hosts, rehearses on a copy of the schema,\n"
+         "shows its plan, and asks for confirmation on a terminal. Clients of PgBouncer then wait while pg_upgrade runs.\n"
+         "A failure until they resume leads back to the old release, with nothing lost.\n"
+         "The leader does the work: if you interrupt the command, run it without options to follow the rest."},
     {.name = "node add",
      .purpose = PURPOSE_SET_UP,
      .arguments = "[CLUSTER] NODE",

@@ -17,6 +17,7 @@
 #include "setup/credentials/renewal.h"
 #include "setup/pooler/pooler.h"
 #include "setup/postgres/server.h"
+#include "setup/services/releases.h"
 
 enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };
 
@@ -102,20 +103,37 @@ static int handle_message(const json_t *message, json_t *answer, struct error *e
     return rv;
 }
 
-int answer_rotation(void)
+static int answer_with(int (*handle)(const json_t *message, json_t *answer, struct error *err))
 {
     static char bytes[MESSAGE_SIZE_MAX];
     struct error err = {0};
     json_t *answer = keep_json(json_object());
     size_t length =
         fread(bytes, 1, sizeof bytes, stdin); /* Before the lock, which a slow sender must not hold. */
-    int rv = handle_message(keep_json(json_loadb(bytes, length, 0, NULL)), answer, &err);
+    int rv = handle(keep_json(json_loadb(bytes, length, 0, NULL)), answer, &err);
     if (rv != ERR_OK) {
         (void)json_object_set_new(answer, "problem", problem_encode(error_problem(&err)));
         say_problem(stderr, "error", error_problem(&err));
     }
     (void)json_dumpf(answer, stdout, JSON_COMPACT);
     return EXIT_DONE;
+}
+
+int answer_rotation(void)
+{
+    return answer_with(handle_message);
+}
+
+static int handle_upgrade(const json_t *message, json_t *answer, struct error *err)
+{
+    struct setup setup;
+    const int rv = take_host(&setup, err);
+    return rv == ERR_OK ? releases_answer(&setup, message, answer, err) : rv;
+}
+
+int answer_upgrade(void)
+{
+    return answer_with(handle_upgrade);
 }
 
 /* --- A container sends both messages to itself, always under one id. */

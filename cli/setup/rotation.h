@@ -91,6 +91,8 @@ int reload_pooler(const struct setup *setup, struct error *err);
 
 /* Answers the message on standard input. Returns an exit code. */
 int answer_rotation(void);
+/* The same for `upgrade --answer` (setup/services/releases.h). */
+int answer_upgrade(void);
 
 /* For a container, which has the CAs: renews its certificates if they are due. Returns an exit code. */
 int renew_container(struct cli *cli, const struct container *container);

@@ -85,15 +85,18 @@ static const char *sudo_rule(const char *service)
     return text_end(&text);
 }
 
-int permission_grant(const struct setup *setup, struct error *err)
+int permission_grant(const struct setup *setup, const char *other, struct error *err)
 {
     const char *service = setup->host.service;
     if (*service == '\0') {
         return ERR_OK;
     }
-    if (strstr(file_text(AGENT_FILE), "\n" SUDO_KEY) == NULL) {
-        return file_put(POLKIT_RULE, polkit_rule(service), 0, 0, 0644, err);
+    const bool uses_sudo = strstr(file_text(AGENT_FILE), "\n" SUDO_KEY) != NULL;
+    const char *(*format)(const char *) = uses_sudo ? sudo_rule : polkit_rule;
+    const char *rules = text_printf("%s%s", format(service), other != NULL ? format(other) : "");
+    if (!uses_sudo) {
+        return file_put(POLKIT_RULE, rules, 0, 0, 0644, err);
     }
     int rv = check_for_sudo(service, err);
-    return rv == ERR_OK ? file_put(SUDO_RULE, sudo_rule(service), 0, 0, 0440, err) : rv;
+    return rv == ERR_OK ? file_put(SUDO_RULE, rules, 0, 0, 0440, err) : rv;
 }

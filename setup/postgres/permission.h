@@ -13,7 +13,7 @@ bool permission_needs_sudo(void);
 
 /* Both do nothing for a server without a unit. */
 int permission_survey(const struct setup *setup, struct error *err);
-/* Writes the kind of rule that agent.yaml relies on. */
-int permission_grant(const struct setup *setup, struct error *err);
+/* Writes the kind of rule that agent.yaml relies on. @other is the unit of the same cluster in another release, or NULL. */
+int permission_grant(const struct setup *setup, const char *other, struct error *err);
 
 #endif

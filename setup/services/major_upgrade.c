@@ -1,14 +1,13 @@
 /* The step that follows the server to another major release, or to another data directory. Packages give each release
- * its own directories and unit, which the saved decisions, agent.yaml and the polkit rule name. docs/major-upgrade.md has
- * the whole procedure. */
+ * its own directories and unit, which the saved decisions, agent.yaml and the polkit rule name. `pgregent upgrade` has
+ * releases.c do the same. */
 #include <string.h>
 
 #include "base/json_stream.h"
 #include "setup/postgres/server.h"
 #include "setup/services/units.h"
 
-/* As the keys under `postgres` in agent.yaml. */
-static json_t *describe_server(const struct host *host)
+json_t *major_upgrade_describe(const struct host *host)
 {
     return keep_json(json_pack("{s:s, s:s, s:s, s:s}", "data_dir", host->data_dir, "bin_dir", host->bin_dir,
                                "config_file", host->config_file, "service", host->service));
@@ -26,7 +25,7 @@ void survey_major_upgrade(struct setup *setup)
     bool has_roles = session_holds(&session, "to_regrole('" REPLICATION_ROLE "') IS NOT NULL");
     successor.bundle.version = (int)(session_number(&session, "server_version_num") / 10000);
     if (session_close(&session) == ERR_OK && has_roles) {
-        successor.host.former = describe_server(&setup->host);
+        successor.host.former = major_upgrade_describe(&setup->host);
         *setup = successor;
         server_warn_of_release(setup);
     }
@@ -45,7 +44,7 @@ static bool plan_major_upgrade(struct setup *setup)
 }
 
 /* The file is the operator's by now, so only these values change. */
-static int edit_agent_file(const struct host *host, struct error *err)
+int major_upgrade_edit_agent_file(const struct host *host, const json_t *before, struct error *err)
 {
     const char *yaml, *key;
     json_t *value;
@@ -53,10 +52,10 @@ static int edit_agent_file(const struct host *host, struct error *err)
     if (rv != ERR_OK) {
         return rv;
     }
-    json_t *server = describe_server(host);
+    json_t *server = major_upgrade_describe(host);
     json_object_foreach(server, key, value)
     {
-        const char *wanted = json_string_value(value), *former = json_text_at(host->former, key);
+        const char *wanted = json_string_value(value), *former = json_text_at(before, key);
         yaml = text_replace(yaml, quote_yaml(former), quote_yaml(wanted));
         bool is_implied =
             strcmp(key, "config_file") == 0 && starts_with(wanted, text_printf("%s/", host->data_dir));
@@ -72,7 +71,7 @@ static int edit_agent_file(const struct host *host, struct error *err)
 
 static int run_major_upgrade(struct setup *setup, struct error *err)
 {
-    int rv = edit_agent_file(&setup->host, err);
+    int rv = major_upgrade_edit_agent_file(&setup->host, setup->host.former, err);
     const char *former_unit = json_text_at(setup->host.former, "service");
     rv = rv == ERR_OK && strcmp(former_unit, setup->host.service) != 0 ? units_retire(former_unit, err) : rv;
     rv = rv == ERR_OK ? server_enable(setup, err) : rv;

@@ -135,13 +135,15 @@ int agent_file_write(const struct setup *setup, struct error *err)
 
 int agent_launch(const struct setup *setup, struct error *err)
 {
-    int rv = permission_grant(setup, err);
+    int rv = permission_grant(setup, NULL, err);
     rv = rv == ERR_OK
              ? account_run(&setup->postgres, ARGUMENTS(PGREGENT_SBINDIR "/pgregent-agent", "--check-config"),
                            NULL, err)
              : rv;
     link_rotation_units();
-    (void)SYSTEMCTL(NULL, "link", PGREGENT_UNITDIR "/pgregent-barrier.service");
+    (void)SYSTEMCTL(NULL, "link", PGREGENT_UNITDIR "/pgregent-barrier.service",
+                    PGREGENT_UNITDIR "/pgregent-upgrade.socket",
+                    PGREGENT_UNITDIR "/pgregent-upgrade@.service");
     rv = rv == ERR_OK ? enable_unit("pgregent-agent", err) : rv;
     return rv == ERR_OK ? SYSTEMCTL(err, "restart", "pgregent-agent") : rv;
 }

@@ -248,6 +248,13 @@ static int write_change(const struct change *change, bool is_drop_in, struct err
     return rv == ERR_OK ? file_put(change->path, change->text, 0, 0, 0644, err) : rv;
 }
 
+int units_tie_server(const struct setup *setup, struct error *err)
+{
+    const struct change change = compare(drop_in_path(setup->host.service), server_drop_in(setup));
+    const int rv = write_change(&change, true, err);
+    return rv == ERR_OK ? SYSTEMCTL(err, "daemon-reload") : rv;
+}
+
 static int run_units(struct setup *setup, struct error *err)
 {
     struct change changes[FILES_NR];

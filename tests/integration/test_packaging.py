@@ -29,11 +29,12 @@ def test_systemd_has_nothing_to_say_about_the_unit(tmp_path, name, folder):
     assert verify(unit) == (0, "")
 
 
-def test_systemd_has_nothing_to_say_about_the_units_of_a_rotation(tmp_path):
-    for name in ("pgregent-certificates.socket", "pgregent-certificates@.service", "pgregent-rotation.service"):
+def test_systemd_has_nothing_to_say_about_the_units_that_act_as_root(tmp_path):
+    for name in ("pgregent-certificates.socket", "pgregent-certificates@.service", "pgregent-rotation.service",
+                 "pgregent-upgrade.socket", "pgregent-upgrade@.service"):
         text = (BUILD / "packaging" / name).read_text()
         (tmp_path / name).write_text(text.replace("/usr/bin", str((BUILD / "cli").resolve())))
-    for name in ("pgregent-certificates.socket", "pgregent-rotation.service"):
+    for name in ("pgregent-certificates.socket", "pgregent-rotation.service", "pgregent-upgrade.socket"):
         assert verify(tmp_path / name) == (0, "")
 
 
