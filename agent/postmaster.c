@@ -153,9 +153,17 @@ void options_add_last(const struct agent_config *config, const char *data, struc
     names_add(options, data);
 }
 
+bool postmaster_is_temporary(const struct postmaster *postmaster)
+{
+    return postmaster->port == strtoul(TEMPORARY_PORT, NULL, 10) && *postmaster->address == '\0';
+}
+
 const char *postmaster_host(const struct postmaster *postmaster, const char *data, char ret_host[PATH_MAX])
 {
     const char *socket_dir = postmaster->socket_dir, *address = postmaster->address;
+    if (postmaster_is_temporary(postmaster)) {
+        return "/nonexistent";
+    }
     if (*socket_dir == '/' || *socket_dir == '@') {
         return socket_dir;
     }

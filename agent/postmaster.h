@@ -22,7 +22,11 @@ void postmaster_parse(const char *text, struct postmaster *ret_postmaster);
 /* Reads the file, and returns whether that process runs in @data. */
 bool postmaster_read(const char *data, struct postmaster *ret_postmaster);
 
-/* Where it can be reached from this host, preferably its Unix socket. */
+/* Has pg_upgrade started it? Its shutdown would wait for a session of the agent. */
+#define TEMPORARY_PORT "50432"
+bool postmaster_is_temporary(const struct postmaster *postmaster);
+
+/* Where it can be reached from this host, preferably its Unix socket. A temporary one cannot. */
 const char *postmaster_host(const struct postmaster *postmaster, const char *data, char ret_host[PATH_MAX]);
 
 bool process_is_postgres(pid_t pid);

@@ -29,6 +29,10 @@ static uint64_t choose_backup(struct job *job, struct plan *plan)
 {
     const struct catalog *catalog = &plan->survey.catalog;
     const char *label = json_text_at(job->arguments, "backup");
+    const char *earlier = catalog->has_earlier
+                              ? "The repository also has backups of an earlier major release. "
+                                "docs/reference/major-upgrade.md says how to restore those."
+                              : NULL;
     const struct backup *oldest = NULL, *flawed = NULL;
     uint64_t bound = plan->kind == TARGET_LSN ? plan->lsn : UINT64_MAX;
     for (const struct backup *it = catalog->backups; it < catalog->backups + catalog->n_backups; it++) {
@@ -51,7 +55,7 @@ static uint64_t choose_backup(struct job *job, struct plan *plan)
                                 .message = PHRASE("%s has no backup%s%s in the history of timeline %" PRIu32,
                                                   plan->survey.repository.location, *label != '\0' ? " " : "",
                                                   label, plan->survey.timeline),
-                                .hint = "Run \"pgregent backup list\"."));
+                                .detail = earlier, .hint = "Run \"pgregent backup list\"."));
     }
     if (plan->backup == NULL && flawed != NULL) {
         job_refuse(job, PROBLEM(.code = "backup_damaged",
@@ -63,6 +67,7 @@ static uint64_t choose_backup(struct job *job, struct plan *plan)
         job_refuse(job, PROBLEM(.code = "target_out_of_range",
                                 .message = PHRASE("%s is before the end of the %sbackup %s", plan->value,
                                                   *label != '\0' ? "" : "oldest ", oldest->label),
+                                .detail = earlier,
                                 .hint = PHRASE("The earliest time is %s.", TIME(oldest->finished_ms))));
     }
     return bound;

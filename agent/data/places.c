@@ -196,7 +196,7 @@ void places_forget(struct job *job, bool removes)
 }
 
 /* The disk may hold other files too, among them the places of the clone. */
-static void clear_place(struct job *job, const char *place)
+void places_clear_place(struct job *job, const char *place)
 {
     const char *const prefixes[] = {
         TEXT("PG_%u_", job->version), "0000", "RECOVERY", "xlogtemp", "archive_status", "summaries"};
@@ -218,7 +218,7 @@ void places_clear_link(struct job *job, const char *directory, const char *link)
 {
     char place[PATH_MAX];
     if (link_read(directory, link, place) && !is_in_use(job, place)) {
-        clear_place(job, place);
+        places_clear_place(job, place);
     }
 }
 

@@ -1,6 +1,7 @@
 /* The port for controllers. The handshake admits any certificate of the CA, and on_opened() decides who may stay. */
 #include <stdlib.h>
 #include <string.h>
+#include <utime.h>
 
 #include "agent/answer.h"
 #include "agent/backup/task.h"
@@ -21,6 +22,7 @@
 #include "agent/process/verbs.h"
 #include "agent/repository/store.h"
 #include "agent/trial.h"
+#include "agent/upgrade/upgrade.h"
 #include "agent/wal/archiver.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
@@ -127,6 +129,9 @@ static void take_orders(struct agent *agent, const json_t *arguments)
     if (health_hear_leader(&orders)) {
         restarter_hear_leader(agent, &orders);
         host_facts_hear_leader(&orders);
+    }
+    if (orders.notes.is_paused) {
+        (void)utime(HOLD_PATH(&agent->config), NULL);
     }
     direct_hear_leader(&orders);
     admissions_hear_leader(agent, orders.hosts);

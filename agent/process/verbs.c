@@ -31,17 +31,19 @@
 #include "agent/server/server.h"
 #include "agent/server/unblock.h"
 #include "agent/server/wal_archive.h"
+#include "agent/upgrade/upgrade.h"
 #include "agent/wal/archive.h"
 #include "agent/wal/archiver.h"
 #include "agent/wal/last_wal.h"
 #include "agent/wal/pusher.h"
-#include "agent/worker/certificates.h"
+#include "agent/worker/root.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/archive_reader.h"
 #include "cluster/progress.h"
 #include "cluster/repository.h"
 #include "cluster/slot_names.h"
+#include "cluster/upgrade.h"
 
 enum {
     TIMEOUT_MOST_MS = 7 * 86400000,
@@ -72,6 +74,13 @@ static void verb_rejoin_when_due(struct job *job)
     backoff_forget(job->config);
 }
 
+static void verb_reclone_unless_linked(struct job *job)
+{
+    if (!upgrade_serves_clone(job)) {
+        verb_reclone(job);
+    }
+}
+
 static void verb_archive(struct job *job)
 {
     struct error err = {0};
@@ -99,7 +108,7 @@ static const struct verb {
     {"demote", verb_demote, CHANGES},
     {"start", verb_start, CHANGES},
     {"rejoin", verb_rejoin_when_due, CHANGES},
-    {"reclone", verb_reclone, CHANGES},
+    {"reclone", verb_reclone_unless_linked, CHANGES},
     {"archive", verb_archive, CHANGES_IF_IDLE}, /* archive.h */
     {AGENT_CONFIGURE, verb_configure, CHANGES_IF_IDLE},
     {AGENT_BACKUP, verb_backup, READS}, /* cluster/repository.h */
@@ -110,7 +119,8 @@ static const struct verb {
     {AGENT_WATCH_CHECKPOINT, verb_watch_checkpoint, IGNORES}, /* server.h */
     {"unblock", verb_unblock, READS},                         /* unblock.h */
     {AGENT_READ_ARCHIVE, verb_read_archive, READS},           /* wal_archive.h */
-    {"certificates", verb_certificates, IGNORES},             /* certificates.h */
+    {"certificates", verb_certificates, IGNORES},             /* root.h */
+    {AGENT_UPGRADE, verb_upgrade, IGNORES},                   /* cluster/upgrade.h */
 };
 
 static const struct verb *find_verb(const char *name)
@@ -293,6 +303,9 @@ void worker_main(void)
             verb_admit(&job);
         }
         job_finish(&job);
+    }
+    if (verb->access != READS) {
+        upgrade_admit(&job);
     }
     node_verify(&job); /* Before anything is written: even the epoch would be in the way of the right node. */
     if (verb->access != READS && !configure_only_reads(&job)) {

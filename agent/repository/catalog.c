@@ -128,9 +128,10 @@ bool catalog_read_info(const json_t *info, struct catalog *ret_catalog)
     ret_catalog->segment_bytes = find_segment_bytes(find_telling_backup(backups));
     ret_catalog->backups = allocate((json_array_size(backups) + 1) * sizeof(struct backup));
     JSON_EACH (backup, backups) {
+        const bool is_present = json_count_at(json_object_get(backup, "database"), "id") == id;
+        ret_catalog->has_earlier |= !is_present;
         ret_catalog->n_backups +=
-            json_count_at(json_object_get(backup, "database"), "id") == id &&
-            read_backup(ret_catalog, backup, &ret_catalog->backups[ret_catalog->n_backups]);
+            is_present && read_backup(ret_catalog, backup, &ret_catalog->backups[ret_catalog->n_backups]);
     }
     return true;
 }

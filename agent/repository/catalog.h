@@ -34,6 +34,7 @@ struct catalog {
     uint64_t system_identifier;
     unsigned version;    /* Of PostgreSQL. */
     char archive_id[24]; /* "18-1": the directory of its WAL. */
+    bool has_earlier;    /* It also has backups from before a major upgrade, which are left out here. */
     uint64_t segment_bytes;
     size_t n_backups, n_directories, n_segments, n_forks;
     struct backup *backups;        /* Oldest first. */

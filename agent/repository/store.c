@@ -175,8 +175,7 @@ static json_t *fetch(struct job *job, const char *id)
 
 /* --- pgBackRest's configuration */
 
-/* 245 for 2.45. */
-static unsigned long find_version(struct job *job)
+unsigned long store_find_version(struct job *job)
 {
     struct program program = {.arguments = ARGUMENTS("pgbackrest", "version"), .is_apart = true};
     char *minor;
@@ -213,7 +212,7 @@ static void add_defaults(struct job *job, json_t *options)
 {
     const unsigned processors = store_count_processes(NULL), half = (processors + 1) / 2;
     /* Without bundles, each of thousands of small files costs a request. */
-    if (find_version(job) >= FIRST_WITH_BUNDLES && json_object_get(options, "repo1-hardlink") == NULL &&
+    if (store_find_version(job) >= FIRST_WITH_BUNDLES && json_object_get(options, "repo1-hardlink") == NULL &&
         json_object_get(options, "backup:repo1-hardlink") == NULL) {
         suggest(options, "repo1-bundle", "y");
     }

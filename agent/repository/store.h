@@ -37,4 +37,7 @@ void store_open_repository(struct job *job, struct repository *ret_repository);
 /* Gives it to archive_command, and removes the definitions that came before it. */
 void store_use_repository(struct job *job, const struct repository *repository);
 
+/* Of pgBackRest: 245 for 2.45. */
+unsigned long store_find_version(struct job *job);
+
 #endif

@@ -9,6 +9,7 @@
 
 #include "agent/settings.h"
 #include "agent/worker/job.h"
+#include "cluster/upgrade.h"
 
 enum { INCLUDE_DEPTH_MAX = 10 }; /* As in PostgreSQL. */
 
@@ -163,7 +164,7 @@ void own_files_list(const char *data, const char *config_file, struct names *ret
     (void)directory_list(data, &entries);
     for (size_t i = 0; i < entries.n; i++) {
         const char *path = TEXT("%s/%s", data, entries.list[i]);
-        if (has_own_suffix(path) || is_immovable(path)) {
+        if (has_own_suffix(path) || is_immovable(path) || starts_with(entries.list[i], NESTED_DATA_PREFIX)) {
             keep_path(&search, path);
         }
     }

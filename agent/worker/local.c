@@ -31,7 +31,8 @@ bool local_is_running(const struct job *job)
 }
 
 /* As the agent's own user, or else as the one in health.dsn. */
-static PGconn *log_in_locally(const struct job *job, const char *options, bool is_walsender)
+static PGconn *log_in_locally(const struct job *job, const char *database, const char *options,
+                              bool is_walsender)
 {
     struct postmaster postmaster;
     char host[PATH_MAX];
@@ -41,7 +42,7 @@ static PGconn *log_in_locally(const struct job *job, const char *options, bool i
     const char *values[] = {NULL,
                             postmaster_host(&postmaster, job->data, host),
                             TEXT("%u", postmaster.port),
-                            "postgres",
+                            database,
                             SESSION_NAME,
                             "5",
                             options,
@@ -58,7 +59,12 @@ static PGconn *log_in_locally(const struct job *job, const char *options, bool i
 
 PGconn *local_connect(const struct job *job, bool is_walsender)
 {
-    return log_in_locally(job, OWN_OPTIONS, is_walsender);
+    return log_in_locally(job, "postgres", OWN_OPTIONS, is_walsender);
+}
+
+PGconn *local_connect_to(const struct job *job, const char *database)
+{
+    return log_in_locally(job, database, OWN_OPTIONS, false);
 }
 
 static PGresult *run(const char *sql, struct error *err)
@@ -242,7 +248,8 @@ static PGconn *log_in_remotely(const struct job *job, const struct login *login)
 
 static bool works(const struct job *job, const struct login *login, char ret_reason[PHRASE_SIZE])
 {
-    PGconn *connection = login->role == NULL ? log_in_locally(job, NULL, false) : log_in_remotely(job, login);
+    PGconn *connection =
+        login->role == NULL ? log_in_locally(job, "postgres", NULL, false) : log_in_remotely(job, login);
     const char *error = pg_skip_address(PQerrorMessage(connection));
     bool is_admitted = PQstatus(connection) == CONNECTION_OK || strstr(error, FENCE_LIBRARY) != NULL ||
                        (login->role != NULL && PQconnectionNeedsPassword(connection));

@@ -11,6 +11,7 @@ bool local_is_running(const struct job *job);
 
 /* A session of the caller's own, as a superuser. Never NULL, but it may have failed. */
 PGconn *local_connect(const struct job *job, bool is_walsender);
+PGconn *local_connect_to(const struct job *job, const char *database);
 
 /* As a superuser, in a session that stays open, so that it outlasts a rule that locks it out. NULL: see @err. */
 PGresult *local_try(struct job *job, const char *sql, struct error *err);

@@ -17,6 +17,7 @@
 #include "agent/repair/source.h"
 #include "agent/server/unit.h"
 #include "agent/settings.h"
+#include "agent/upgrade/bundle.h"
 #include "agent/wal/archiver.h"
 #include "agent/wal/fork.h"
 #include "agent/wal/wal.h"
@@ -231,6 +232,17 @@ static void read_declared(const char *text)
     names_release(&words);
 }
 
+/* No line leads out of the data directory. */
+static void read_bundle(const char *line)
+{
+    struct bundle_entry entry;
+    if (bundle_parse_entry(line, &entry)) {
+        assert(starts_with(path_normalize(TEXT("/data/%s", entry.path)), "/data") &&
+               starts_with(path_normalize(TEXT("/data/%s", entry.old)), "/data") &&
+               entry.length <= entry.size);
+    }
+}
+
 /* As vip.yaml, as a message to and from pgregent-vip, and as a neighbor's packet. */
 static void read_vip(const char *bytes, size_t length)
 {
@@ -268,6 +280,7 @@ void fuzz_agent(const uint8_t *bytes, size_t length)
     assert(text != NULL);
     switch (bytes[0]) {
     case 'a': read_access_rule(text); break;
+    case 'b': read_bundle(text); break;
     case 'd': read_declared(text); break;
     case 'h': read_http(rest, length - 1); break;
     case 'l': merge_lists(text); break;

@@ -11,6 +11,7 @@
 #include "agent/repair/copy.h"
 #include "agent/server/unit.h"
 #include "agent/settings.h"
+#include "agent/upgrade/bundle.h"
 #include "agent/wal/wal.h"
 #include "agent/worker/program.h"
 #include "base/file.h"
@@ -154,6 +155,23 @@ static void test_what_other_programs_print_is_understood(void **state)
     assert_string_equal(path_normalize(TEXT("//a/./b/../../..//c/")), "/c");
 }
 
+static void test_a_bundle_names_only_files_in_the_data_directory(void **state)
+{
+    struct bundle_entry entry;
+    (void)state;
+    assert_true(bundle_parse_entry("f base/5/1259 8192 12\n", &entry) && entry.size == 8192 &&
+                entry.length == 12);
+    assert_true(bundle_parse_entry("l base/7/8_fsm base/9/10_fsm\n", &entry));
+    assert_string_equal(entry.path, "base/7/8_fsm");
+    assert_string_equal(entry.old, "base/9/10_fsm");
+    for (const char *const *line =
+             ARGUMENTS("d /etc\n", "d base/../..\n", "l base/1 ../old\n", "f base/1 1 2\n", "f base/1 1\n",
+                       "d base", "d a b\n", "x\n", "");
+         *line != NULL; line++) {
+        assert_false(bundle_parse_entry(*line, &entry));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +181,7 @@ int main(void)
         cmocka_unit_test(test_acks_are_read_in_each_syntax),
         cmocka_unit_test(test_a_server_gets_its_last_options_again),
         cmocka_unit_test(test_what_other_programs_print_is_understood),
+        cmocka_unit_test(test_a_bundle_names_only_files_in_the_data_directory),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
