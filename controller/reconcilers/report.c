@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/container.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
@@ -134,4 +135,10 @@ const char *report_how_to_see_agent(void)
 {
     return container_is_here() ? "See the log of its container"
                                : "Run \"systemctl status pgregent-agent\" on its host";
+}
+
+json_t *report_time(int64_t wall_ms)
+{
+    char text[CLOCK_TEXT_SIZE];
+    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
 }

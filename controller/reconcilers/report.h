@@ -13,6 +13,7 @@
 #define SETTINGS_MEMO "settings"
 #define SHUTDOWN_MEMO "shutdown"
 #define RESTORE_MEMO  "restore"
+#define UPGRADE_MEMO  "major_upgrade"
 /* A restore removes the first, and the API lists the backups in the second. */
 #define ARCHIVE_MEMO "archive"
 #define BACKUPS_MEMO "backups"
@@ -62,6 +63,9 @@ void report_finding(struct reconciler_report *report, enum report_level level, s
 /* Takes over the reference to @labels: an object of strings, or NULL. @value must be finite. */
 void report_gauge(struct reconciler_report *report, const char *name, const char *help, json_t *labels,
                   double value);
+
+/* As the API has times; null for 0. */
+json_t *report_time(int64_t wall_ms);
 
 /* The start of a hint about a node's agent. A controller in a container has only containers for nodes. */
 const char *report_how_to_see_agent(void);

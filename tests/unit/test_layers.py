@@ -28,6 +28,7 @@ LAYERS = [
     "agent/configure",
     "agent/repair",
     "agent/pooler agent/backup agent/nocancel",
+    "agent/upgrade",
     "agent/process cli/setup cli/backup controller/service/config controller/act/action"
     " controller/core/format1",
     "controller/act/steps",
@@ -40,6 +41,7 @@ LAYERS = [
     " controller/reconcilers/restart controller/reconcilers/agents controller/reconcilers/path"
     " controller/reconcilers/fitness controller/reconcilers/passwords controller/reconcilers/return"
     " controller/reconcilers/hosts",
+    "controller/reconcilers/upgrade",
     "controller/reconcilers/settings",
     "controller/reconcilers/backups controller/reconcilers/drift controller/service/api",
     "controller/service/daemon",

@@ -17,6 +17,7 @@
  *     damaged      {backups, segments} that are known to be unreadable; damage_serial: when the last was added
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
  *     timelines    names of promotions (cluster/promotion.h); timelines_of: their system identifier; timeline_epoch: of the last
+ *     release_change   the last that the stanza has followed (upgrade_name_change())
  *     damage_of    the id of the last restore whose damage it has noted */
 #ifndef BACKUPS_INTERNAL_H
 #define BACKUPS_INTERNAL_H

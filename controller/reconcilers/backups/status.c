@@ -14,12 +14,6 @@
 
 enum { GRACE_MS = 10 * MINUTE_MS };
 
-static json_t *show_time(int64_t wall_ms)
-{
-    char text[CLOCK_TEXT_SIZE];
-    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
-}
-
 static json_t *show_member(const json_t *object, const char *key)
 {
     const json_t *member = json_object_get(object, key);
@@ -45,7 +39,7 @@ json_t *backups_show_policy(const json_t *memo)
     (void)json_object_update_new(
         policy,
         json_pack("{s:I, s:o, s:I, s:I}", "every_seconds", (json_int_t)json_count_at(memo, "every_ms") / 1000,
-                  "at", show_time(json_time_at(memo, "at_ms")), "full_every_seconds",
+                  "at", report_time(json_time_at(memo, "at_ms")), "full_every_seconds",
                   (json_int_t)json_count_at(memo, "full_every_ms") / 1000, "prove_every_seconds",
                   (json_int_t)json_count_at(memo, "prove_every_ms") / 1000));
     return policy;
@@ -61,7 +55,7 @@ static json_t *show_last(const json_t *memo)
             last == NULL
                 ? json_null()
                 : json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "id", show_member(last, "id"), "time",
-                            show_time(json_time_at(last, "time_ms")), "node", show_member(last, "node"),
+                            report_time(json_time_at(last, "time_ms")), "node", show_member(last, "node"),
                             "problem", show_member(last, "problem"), "remark", show_member(last, "remark"),
                             "warning", show_member(last, "warning")));
     }
@@ -80,7 +74,7 @@ static json_t *show_tasks(const struct backups *backups, const struct core *core
             (void)json_array_append_new(
                 tasks, json_pack("{s:o, s:o, s:o, s:o, s:o}", "task", show_member(task, "kind"), "node",
                                  show_member(task, "node"), "started",
-                                 show_time(json_time_at(task, "started_ms")), "phase",
+                                 report_time(json_time_at(task, "started_ms")), "phase",
                                  json_object_get(task, "segment") != NULL ? json_string("archiving")
                                                                           : show_member(there, "phase"),
                                  "percent", show_member(there, "percent")));
@@ -274,18 +268,18 @@ static void report_policy(const struct backups *backups, const struct core *core
     until_ms = from_ms != 0 && until_ms > from_ms ? until_ms : from_ms;
     json_t *shown = backups_show_policy(memo), *tasks = show_tasks(backups, core, memo);
     (void)json_object_update_new(
-        shown,
-        json_pack("{s:o, s:o, s:o, s:o, s:o, s:O?, s:o, s:o, s:o, s:o}", "restorable_from",
-                  show_time(from_ms), "restorable_until", show_time(until_ms), "newest_backup",
-                  show_time(newest_ms), "gap", show_member(catalog, "gap"), "proven",
-                  proven == NULL
-                      ? json_null()
-                      : json_pack("{s:o, s:o, s:o, s:o}", "time", show_time(json_time_at(proven, "time_ms")),
-                                  "target", show_time(json_time_at(proven, "target_ms")), "backup",
-                                  show_member(proven, "backup"), "node", show_member(proven, "node")),
-                  "running", json_array_get(tasks, 0), "tasks", tasks, "waits_for",
-                  show_wait(backups, core, memo), "last", show_last(memo), "pending_nodes",
-                  report_nodes(backups, core, memo, report)));
+        shown, json_pack("{s:o, s:o, s:o, s:o, s:o, s:O?, s:o, s:o, s:o, s:o}", "restorable_from",
+                         report_time(from_ms), "restorable_until", report_time(until_ms), "newest_backup",
+                         report_time(newest_ms), "gap", show_member(catalog, "gap"), "proven",
+                         proven == NULL
+                             ? json_null()
+                             : json_pack("{s:o, s:o, s:o, s:o}", "time",
+                                         report_time(json_time_at(proven, "time_ms")), "target",
+                                         report_time(json_time_at(proven, "target_ms")), "backup",
+                                         show_member(proven, "backup"), "node", show_member(proven, "node")),
+                         "running", json_array_get(tasks, 0), "tasks", tasks, "waits_for",
+                         show_wait(backups, core, memo), "last", show_last(memo), "pending_nodes",
+                         report_nodes(backups, core, memo, report)));
     (void)json_object_set(shown, "repository_id", json_object_get(memo, "repository"));
     report_member(report, "backups", shown);
     report_foreign_timeline(core, catalog, report);
@@ -401,7 +395,7 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
     return json_pack(
         "{s:I, s:s, s:o, s:o, s:s, s:s, s:s, s:b, s:b, s:o, s:o, s:o, s:o?, s:o, s:o, s:o?, s:o?, s:b, s:b, s:o?, s:o?}",
         "id", (json_int_t)restore->first_id, "state", restore_step_names[restore->step], "operator",
-        fields_encode_optional(restore->operator_name), "time", show_time(restore->time_ms), "node",
+        fields_encode_optional(restore->operator_name), "time", report_time(restore->time_ms), "node",
         restore->node, "target", restore->plan.to, "backup", restore->plan.backup, "beside", restore->beside,
         "confirmed", restore->confirmed, "phase", show_member(copying, "phase"), "percent",
         show_member(copying, "percent"), "waits_for", fields_encode_optional(waits_for), "last_commit",

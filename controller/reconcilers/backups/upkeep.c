@@ -6,9 +6,10 @@
 #include "base/json_each.h"
 #include "base/names.h"
 #include "controller/reconcilers/backups/internal.h"
+#include "controller/reconcilers/upgrade_state.h"
 
 enum { RETRY_MS = 10000, RECHECK_MS = 30000, CLEAR_MS = 30 * MINUTE_MS, IDLE_MS = 500 };
-enum { CLEAR, USE, SALVAGE };
+enum { CLEAR, USE, SALVAGE, UPGRADE };
 
 /* A node that makes a copy starts from the files of its last one. A follower keeps its copy until it is re-cloned. */
 static bool keeps_copy(const struct backups *backups, const struct core *core, uint32_t node,
@@ -106,6 +107,42 @@ static bool look_after(struct backups *backups, const struct core *core, uint32_
     return true;
 }
 
+/* After a change of release, archiving fails until the stanza knows it, and only a new full backup can be restored. Returns
+ * whether it is at work. */
+static bool follow_release(struct backups *backups, const struct core *core)
+{
+    struct runner *runner = &backups->upkeep;
+    const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
+    const struct upgrade_state upgrade = upgrade_state_read(backups_memo(backups, core, UPGRADE_MEMO));
+    const uint64_t change = upgrade.has_backups ? upgrade_name_change(&upgrade) : 0;
+    if (memo == NULL || change == 0 || json_count_at(memo, "release_change") == change ||
+        record_is_unsettled(&core->record)) {
+        return false;
+    }
+    if (!runner->has_result || runner->stage != UPGRADE) {
+        runner->stage = UPGRADE;
+        backups->upkept = core->record.primary;
+        backups_call(backups, runner, backups->upkept, memo, "create", json_pack("{s:b}", "upgrades", true),
+                     CALL_MS);
+    } else if (runner->job.code != ERR_OK) {
+        backups->nodes[backups->upkept].problem = runner->job.problem;
+        runner_retry_after(runner, RETRY_MS);
+    } else {
+        json_t *next = backups_revise(memo, core);
+        for (const char *const *key = ARGUMENTS("catalog", "task", "proof_task", "proven", "damaged");
+             *key != NULL; key++) {
+            (void)json_object_del(next, *key);
+        }
+        json_put_number(next, "release_change", change);
+        json_put_number(next, "set_up_ms", (uint64_t)core->wall_ms);
+        schedule_want(next, "survey");
+        schedule_want(next, "backup");
+        schedule_want(next, "full");
+        job_save(&runner->job, BACKUPS_MEMO, next);
+    }
+    return true;
+}
+
 static void step(void *self, const struct core *core)
 {
     struct backups *backups = self;
@@ -118,6 +155,9 @@ static void step(void *self, const struct core *core)
         } else if (runner->stage == SALVAGE && runner->job.code != ERR_OK) {
             backups->nodes[backups->upkept].salvaged = 0;
         }
+    }
+    if (follow_release(backups, core)) {
+        return;
     }
     for (uint32_t i = 0; i < core->n_slots; i++) {
         if (core->now_ms >= backups->nodes[i].due_ms && look_after(backups, core, i)) {

@@ -5,10 +5,12 @@
 
 #include "base/json_stream.h"
 #include "cluster/reasons.h"
+#include "cluster/upgrade.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/phase.h"
 #include "controller/reconcilers/restore_state.h"
+#include "controller/reconcilers/upgrade_state.h"
 
 enum obstacle {
     NO_MORE,
@@ -23,35 +25,44 @@ enum obstacle {
     RECOVERY,   /* It has not closed. */
     RESTART,
     STOP,
-    SETTINGS,    /* On trial or being rolled back, and not merely waiting for a restart. */
-    RESTORE,     /* Of the whole cluster, from its first step. */
-    REPLACEMENT, /* It has begun to replace the data. */
+    SETTINGS,     /* On trial or being rolled back, and not merely waiting for a restart. */
+    RESTORE,      /* Of the whole cluster, from its first step. */
+    REPLACEMENT,  /* It has begun to replace the data. */
+    UPGRADE,      /* A major one, from its first step until clients are served again. */
+    OUTAGE,       /* It has begun to stop the servers. */
+    TWO_RELEASES, /* It runs, or the hosts still have the data of both. */
     SCHEDULED_SWITCHOVER,
     REPAIR,
     FIRST_REPAIR, /* Without retries, which may go on for ever. */
 };
 
 /* The first one that holds gives the reason code. */
-static const enum obstacle table[INTENT_NR][6] = {
-    [INTENT_RESTART] = {BELOW_FORMAT_2, RESTART, RESTORE, NOT_ADOPTED, PAUSED, RECOVERY},
+static const enum obstacle table[INTENT_NR][10] = {
+    [INTENT_RESTART] = {BELOW_FORMAT_2, RESTART, RESTORE, UPGRADE, NOT_ADOPTED, PAUSED, RECOVERY},
     [INTENT_RESTART_NODE] = {NOT_ADOPTED, PAUSED, RECOVERY},
-    [INTENT_STOP] = {NOT_ADOPTED, REPLACEMENT, NO_PRIMARY, RESTART, FIRST_REPAIR},
-    [INTENT_START] = {NOT_ADOPTED, REPLACEMENT, NO_PRIMARY, RESTART},
+    [INTENT_STOP] = {NOT_ADOPTED, REPLACEMENT, UPGRADE, NO_PRIMARY, RESTART, FIRST_REPAIR},
+    [INTENT_START] = {NOT_ADOPTED, REPLACEMENT, UPGRADE, NO_PRIMARY, RESTART},
     [INTENT_PAUSE] = {STOP},
     [INTENT_CHECK_SETTINGS] = {BELOW_FORMAT_3, NOT_ADOPTED},
-    [INTENT_CHANGE_SETTINGS] = {SETTINGS, RESTART, REPLACEMENT, NOT_ADOPTED, PAUSED, NO_PRIMARY},
+    /* The new server has a copy of the files. */
+    [INTENT_CHANGE_SETTINGS] = {SETTINGS, RESTART, REPLACEMENT, UPGRADE, NOT_ADOPTED, PAUSED, NO_PRIMARY},
     [INTENT_REPLACE_ROLLBACK] = {RESTART, NOT_ADOPTED, PAUSED, NO_PRIMARY},
-    /* The restored data has been given the present passwords. */
-    [INTENT_ROTATE_PASSWORDS] = {BELOW_FORMAT_3, RESTORE},
-    [INTENT_AWAIT_RETURN] = {PAUSED, USURPED, RESTART, RESTORE, RECOVERY},
+    /* The restored data has been given the present passwords, and the standby that an upgrade keeps has them too. */
+    [INTENT_ROTATE_PASSWORDS] = {BELOW_FORMAT_3, RESTORE, TWO_RELEASES},
+    [INTENT_AWAIT_RETURN] = {PAUSED, USURPED, RESTART, RESTORE, UPGRADE, RECOVERY},
     /* A new primary would drop the schedule, and a repair would lose its source. */
     [INTENT_RETURN] = {SCHEDULED_SWITCHOVER, REPAIR},
     /* Its timeline would take the number of the restored one. */
     [INTENT_SWITCHOVER] = {RESTORE},
-    [INTENT_SET_UP_BACKUPS] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTORE, PAUSED, NO_PRIMARY},
-    [INTENT_BACKUP] = {RESTORE, STOP, NO_PRIMARY},
+    [INTENT_SET_UP_BACKUPS] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTORE, UPGRADE, PAUSED, NO_PRIMARY},
+    [INTENT_BACKUP] = {RESTORE, OUTAGE, STOP, NO_PRIMARY},
     [INTENT_RESTORE_BESIDE] = {BELOW_FORMAT_4, NOT_ADOPTED},
-    [INTENT_RESTORE] = {BELOW_FORMAT_4, NOT_ADOPTED, RESTART, STOP, SETTINGS},
+    [INTENT_RESTORE] = {BELOW_FORMAT_4, NOT_ADOPTED, TWO_RELEASES, RESTART, STOP, SETTINGS},
+    [INTENT_UPGRADE] = {BELOW_FORMAT_5, NOT_ADOPTED, TWO_RELEASES, RESTORE, RESTART, STOP, SETTINGS, PAUSED,
+                        RECOVERY},
+    [INTENT_REVERT] = {RESTART, STOP, SETTINGS},
+    [INTENT_DISTURB_UPGRADE] = {UPGRADE},
+    [INTENT_FORGET] = {TWO_RELEASES},
     [INTENT_USE_FORMAT_5] = {BELOW_FORMAT_5},
 };
 
@@ -71,6 +82,7 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
     const char *cluster = core->cluster, *failure;
     const json_t *memo;
     struct restore_state restore;
+    struct upgrade_state upgrade;
     switch (obstacle) {
     case NO_MORE: return false;
     case BELOW_FORMAT_2:
@@ -132,6 +144,20 @@ static bool holds(const struct reconciler_host *host, const struct core *core, e
                                       : "a restore of the cluster is in progress",
                        .hint = PHRASE(
                            "Follow it with \"pgregent restore %s\", or run \"pgregent restore %s --cancel\".",
+                           cluster, cluster));
+    case UPGRADE:
+    case OUTAGE:
+    case TWO_RELEASES:
+        upgrade = upgrade_state_read(host->memo(host->data, cluster, UPGRADE_MEMO));
+        if (obstacle == TWO_RELEASES &&
+            (upgrade.step == UPGRADE_UPGRADED || upgrade.step == UPGRADE_REVERTED)) {
+            return because(.code = REASON_UPGRADE_KEPT, .message = "the last major upgrade is not finished",
+                           .hint = PHRASE("Run \"pgregent upgrade %s --finish\".", cluster));
+        }
+        return upgrade_is_running(&upgrade) && (obstacle != OUTAGE || upgrade.step >= UPGRADE_CONVERTING) &&
+               because(.code = "major_upgrade_running", .message = "a major upgrade is in progress",
+                       .hint = PHRASE(
+                           "Follow it with \"pgregent upgrade %s\", or run \"pgregent upgrade %s --cancel\".",
                            cluster, cluster));
     case SCHEDULED_SWITCHOVER:
         return schedule_is_pending(&record->schedule) &&

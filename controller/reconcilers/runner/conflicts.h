@@ -25,6 +25,10 @@ enum intent {
     INTENT_BACKUP, /* Or a test restore. */
     INTENT_RESTORE_BESIDE,
     INTENT_RESTORE,
+    INTENT_UPGRADE,
+    INTENT_REVERT,          /* Return from it to the kept standby. */
+    INTENT_DISTURB_UPGRADE, /* Any request that would. */
+    INTENT_FORGET,
     INTENT_USE_FORMAT_5, /* For a memo that an earlier release would misread. */
     INTENT_NR
 };

@@ -21,6 +21,7 @@ enum {
 
 static const struct argument_type types[] = {
     {"accept_data_loss", ARGUMENT_BOOLEAN, 0},
+    {"accept_loss", ARGUMENT_BOOLEAN, 0},
     {"address", ARGUMENT_TEXT, ADDRESS_MAX},
     {"after", ARGUMENT_TEXT, EVENT_ID_SIZE - 1},
     {"api", ARGUMENT_TEXT, ADDRESS_MAX},
@@ -45,6 +46,7 @@ static const struct argument_type types[] = {
     {"if_version", ARGUMENT_INTEGER, 0},
     {"in_place", ARGUMENT_BOOLEAN, 0},
     {"issued_since", ARGUMENT_INTEGER, 0},
+    {"keep", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"keeps", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"lag", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},
     {"min_lsn", ARGUMENT_TEXT, UNITS_TEXT_SIZE - 1},

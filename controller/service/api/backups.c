@@ -1,4 +1,4 @@
-/* Backups and restores. Their reconciler checks the orders. */
+/* Backups, restores and major upgrades. Their reconcilers check the orders. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,8 +35,9 @@ void change_backups(struct exchange *exchange)
     if (!take_time(exchange, &at_ms)) {
         return;
     }
-    json_t *order = json_pack("{s:s, s:o, s:I}", "order", strrchr(exchange->route->path, '/') + 1, "operator",
-                              SHOW_TEXT(exchange->call.caller), "at_ms", (json_int_t)at_ms);
+    json_t *order = json_pack("{s:s, s:o, s:I, s:b}", "order", strrchr(exchange->route->path, '/') + 1,
+                              "operator", SHOW_TEXT(exchange->call.caller), "at_ms", (json_int_t)at_ms,
+                              "is_for_upgrade", strstr(exchange->route->path, "/upgrade") != NULL);
     for (; *names != '\0'; names += strspn(names, " ")) {
         const struct argument_type *type = argument_type_find(names, strcspn(names, " "));
         char value[TEXT_SIZE];

@@ -108,28 +108,29 @@ static json_t *show_doubt(const struct recovery *recovery, const json_t *discard
 static json_t *show_recovery(const struct api *api, const struct core *core, const struct recovery *recovery)
 {
     const struct record *record = &core->record;
-    bool is_open = recovery == &record->recovery;
+    bool is_open = recovery == &record->recovery, is_upgrade = recovery->restores && recovery->upgrades;
     uint32_t first_epoch = recovery->epoch + 1 - recovery->attempts;
     const struct task *failing =
         is_open && recovery->step == STEP_COMMITTED ? find_failing_hooks(core) : NULL;
     json_t *discarded = show_discarded(&api->source, core, recovery->id);
     return json_pack(
-        "{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, s:b, s:b, "
+        "{s:I, s:s, s:s, s:b, s:o, s:i, s:i, s:o, s:o, s:o, s:o, s:b, s:o, s:b, s:b, s:b, s:b, s:b, s:b, "
         "s:o, s:o, s:I, s:i, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}",
         "id", (json_int_t)recovery->id, "kind", recovery_kind_names[recovery->kind], "step",
         step_names[recovery->step], "over", !is_open || failing != NULL, "unfinished",
         failing == NULL ? json_null() : SHOW_TEXT(failing->text), "epoch", (int)recovery->epoch, "attempts",
         (int)recovery->attempts, "cause", SHOW_TEXT(recovery->cause), "evidence",
         show_evidence(api, recovery), "again", SHOW_TEXT(recovery->again), "operator",
-        SHOW_TEXT(recovery->operator_name), "accept_loss", recovery->accept_loss, "loss",
+        SHOW_TEXT(recovery->operator_name), "accept_loss", recovery->accept_loss && !is_upgrade, "loss",
         SHOW_TEXT(recovery->loss), "rolled_back", recovery->rolled_back && !recovery->restarts, "restart",
-        recovery->restarts, "restore", recovery->restores, "skips_checkpoint", recovery->skips_checkpoint,
-        "asynchronous", recovery->is_asynchronous && recovery->candidate != recovery->old_primary,
-        "old_primary", SHOW_TEXT(recovery->old_primary_name), "new_primary",
-        SHOW_TEXT(recovery->candidate_name), "rule", (json_int_t)recovery->rule_number, "timeline",
-        (int)recovery->timeline, "switch_lsn", show_lsn(recovery->switch_lsn), "arithmetic",
-        SHOW_TEXT(recovery->arithmetic), "positions", show_positions(recovery), "steps", show_steps(recovery),
-        "skip_hooks", SHOW_TEXT(recovery->skip_hooks), "hooks",
+        recovery->restarts, "restore", recovery->restores && !is_upgrade, "upgrade", is_upgrade,
+        "skips_checkpoint", recovery->skips_checkpoint, "asynchronous",
+        recovery->is_asynchronous && recovery->candidate != recovery->old_primary, "old_primary",
+        SHOW_TEXT(recovery->old_primary_name), "new_primary", SHOW_TEXT(recovery->candidate_name), "rule",
+        (json_int_t)recovery->rule_number, "timeline", (int)recovery->timeline, "switch_lsn",
+        show_lsn(recovery->switch_lsn), "arithmetic", SHOW_TEXT(recovery->arithmetic), "positions",
+        show_positions(recovery), "steps", show_steps(recovery), "skip_hooks",
+        SHOW_TEXT(recovery->skip_hooks), "hooks",
         show_ledger(&api->source, record, first_epoch, recovery->epoch), "discarded", discarded,
         "writes_stopped_ms", show_writes_stopped(recovery), "doubt", show_doubt(recovery, discarded));
 }

@@ -668,6 +668,69 @@ paths:
                 properties:
                   released: {type: array, items: {$ref: "#/components/schemas/KeptData"}}
         default: *error
+  /v1/clusters/{cluster}/upgrade:
+    post:
+      operationId: upgradeCluster
+      summary: Begin an upgrade to another major release of PostgreSQL. Poll the cluster's `upgrade`.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: to, in: query, schema: {type: string}}
+        - {name: keep, in: query, schema: {type: string}}
+        - {name: accept_loss, in: query, schema: {type: boolean}}
+        - {name: confirmed, in: query, schema: {type: boolean}}
+        - {name: dry_run, in: query, schema: {type: boolean}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                to: {type: string, description: "The new release, such as 18. It is required."}
+                keep: {type: string, description: "The standby that stays on the old release, or `none`."}
+                accept_loss: {type: boolean, description: Even if slots or the progress of subscriptions are lost.}
+                confirmed: {type: boolean, description: Pause the clients as soon as the checks have passed.}
+                dry_run: {type: boolean, description: Only check and rehearse.}
+      responses: &upgrade
+        "200":
+          description: The order is stored.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id]
+                properties:
+                  id: {type: integer, description: "As in the cluster's `upgrade`."}
+        default: *error
+  /v1/clusters/{cluster}/upgrade/confirm:
+    post:
+      operationId: confirmUpgrade
+      summary: Let an upgrade that is `ready` pause the clients.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *upgrade
+  /v1/clusters/{cluster}/upgrade/cancel:
+    post:
+      operationId: cancelUpgrade
+      summary: Stay on the old release, or dismiss a failure.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *upgrade
+  /v1/clusters/{cluster}/upgrade/revert:
+    post:
+      operationId: revertUpgrade
+      summary: Return to the kept standby, and discard every commit since the upgrade.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *upgrade
+  /v1/clusters/{cluster}/upgrade/finish:
+    post:
+      operationId: finishUpgrade
+      summary: Delete the data of the release that the cluster does not run.
+      x-certificate-role: operator
+      parameters: [*cluster]
+      responses: *upgrade
   /v1/clusters/{cluster}/passwords/rotate:
     post:
       operationId: rotatePasswords
@@ -1120,6 +1183,7 @@ components:
         archive: {$ref: "#/components/schemas/Archive"}
         backups: {$ref: "#/components/schemas/Backups"}
         restore: {$ref: "#/components/schemas/Restore"}
+        upgrade: {$ref: "#/components/schemas/Upgrade"}
         kept_data:
           type: array
           items: {$ref: "#/components/schemas/KeptData"}
@@ -1622,6 +1686,39 @@ components:
         prepared_transactions: {type: integer, nullable: true, description: How many are open in the restored data.}
         problem: {$ref: "#/components/schemas/Reason"}
 
+    Upgrade:
+      type: object
+      nullable: true
+      description: "The major upgrade in progress, or the last one."
+      required: [id, state, operator, time, from, to, confirmed, roles, waits_for, expected_pause_ms, pause_ms, resumed,
+                 losses, has_own_archive, interrupted_clients, reverted, outdated_extensions, pending, problem]
+      properties:
+        id: {type: integer}
+        state:
+          type: string
+          enum: [checking, ready, converting, promoting, tidying, undoing, reverting, upgraded, reverted, finished,
+                 rehearsed, cancelled, failed]
+        operator: {$ref: "#/components/schemas/Text"}
+        time: {$ref: "#/components/schemas/Time"}
+        from: {type: integer}
+        to: {type: integer}
+        confirmed: {type: boolean}
+        roles:
+          type: object
+          additionalProperties: {type: string, enum: [primary, linked, kept, cloned]}
+          description: By the names of the nodes.
+        waits_for: {$ref: "#/components/schemas/Text"}
+        expected_pause_ms: {type: integer, nullable: true}
+        pause_ms: {type: integer, nullable: true, description: How long clients have waited.}
+        resumed: {$ref: "#/components/schemas/Time"}
+        losses: {type: array, items: {type: string}, description: What `pg_upgrade` cannot carry over.}
+        has_own_archive: {type: boolean, description: "The primary has an `archive_command` that is not pgregent's."}
+        interrupted_clients: {type: boolean, description: The pause has begun.}
+        reverted: {type: boolean}
+        outdated_extensions: {type: array, items: {type: string}}
+        pending: {type: array, items: {type: string}, description: The nodes that have yet to clean up.}
+        problem: {$ref: "#/components/schemas/Reason"}
+
     RestorePlan:
       type: object
       required: [id, node, target, backup, timeline, size_bytes, location, is_foreign, is_archive_behind, dry_run]
@@ -1764,6 +1861,7 @@ components:
         rolled_back: {type: boolean}
         restart: {type: boolean, description: The primary was restarted in place.}
         restore: {type: boolean, description: It has made a restored backup the primary. Its kind is failover.}
+        upgrade: {type: boolean, description: It has changed the major release. Its kind is failover.}
         skips_checkpoint: {type: boolean, description: The old primary was to stop without a checkpoint.}
         asynchronous: {type: boolean, description: "Commits waited for no standby, so the last ones may be lost."}
         doubt:

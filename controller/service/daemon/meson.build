@@ -1,6 +1,6 @@
 journal_dep = declare_dependency(link_with: static_library('journal', 'journal.c', dependencies: core_schema_dep),
   dependencies: core_schema_dep)
-daemon_needs = [agents_dep, api_dep, archive_dep, backups_dep, config_dep, drift_dep, executor_dep, fitness_dep,
+daemon_needs = [upgrade_dep, agents_dep, api_dep, archive_dep, backups_dep, config_dep, drift_dep, executor_dep, fitness_dep,
   format1_dep, health_dep, hosts_dep, journal_dep,
   impostors_dep, raftlog_dep, passwords_dep, path_dep, reads_dep, restart_dep, return_dep, settings_dep, slots_dep]
 daemon = static_library('daemon', 'api_source.c', 'clusters.c', 'daemon.c', 'descriptors.c', 'everywhere.c',

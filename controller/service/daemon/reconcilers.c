@@ -21,13 +21,15 @@
 #include "controller/reconcilers/runner/runner.h"
 #include "controller/reconcilers/settings/reconciler.h"
 #include "controller/reconcilers/slots/reconciler.h"
+#include "controller/reconcilers/upgrade/reconciler.h"
 #include "controller/service/daemon/heap.h"
 
 static const struct reconciler *const all[] = {
     &hosts_reconciler, /* First, so that the others see the verdicts that belong to its memo. */
-    &slots_reconciler,  &archive_reconciler, &reads_reconciler,    &restart_reconciler, &agents_reconciler,
-    &path_reconciler,   &fitness_reconciler, &settings_reconciler, &drift_reconciler,   &passwords_reconciler,
-    &return_reconciler, &backups_reconciler, &impostors_reconciler};
+    &slots_reconciler,   &archive_reconciler,   &reads_reconciler,   &restart_reconciler,
+    &agents_reconciler,  &path_reconciler,      &fitness_reconciler, &settings_reconciler,
+    &drift_reconciler,   &passwords_reconciler, &return_reconciler,  &backups_reconciler,
+    &upgrade_reconciler, &impostors_reconciler};
 enum { RECONCILER_NR = sizeof all / sizeof all[0] };
 
 /* What the reconcilers keep for one cluster. */
@@ -239,7 +241,11 @@ const struct agent_status *reconcilers_agent_status(struct reconcilers *reconcil
 void reconcilers_order_backups(struct reconcilers *reconcilers, const struct core *core, json_t *order,
                                reconciler_reply_cb done, void *ctx)
 {
-    backups_take_order(find_self(reconcilers, core, &backups_reconciler), core, order, done, ctx);
+    if (json_is_true(json_object_get(order, "is_for_upgrade"))) {
+        upgrade_take_order(find_self(reconcilers, core, &upgrade_reconciler), core, order, done, ctx);
+    } else {
+        backups_take_order(find_self(reconcilers, core, &backups_reconciler), core, order, done, ctx);
+    }
 }
 
 void reconcilers_declare(struct reconcilers *reconcilers, const struct core *core,
