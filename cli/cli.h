@@ -72,6 +72,9 @@ enum exit_code {
     X(LISTEN, "listen", "ADDRESS", "the IPv4 address to listen on, or 0.0.0.0 for all; default: 127.0.0.1")  \
     X(URL, "url", "URL", "where the browser finds the page: http://127.0.0.1:PORT, or https://PROXY")        \
     X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
+    X(ACCEPT_LOSS, "accept-loss", "", "go on without the logical slots and subscriptions that would be lost") \
+    X(REVERT, "revert", "", "return to the old release, and discard all commits since the upgrade") \
+    X(FINISH, "finish", "", "delete the old data, and upgrade the standby that was kept") \
     BACKUP_OPTION_MAP(X)                                                                                     \
     SETUP_OPTION_MAP(X)
 #define X(name, text, value, help) OPTION_##name,
@@ -304,6 +307,7 @@ int run_node(struct cli *cli);
 int run_controller(struct cli *cli);
 int run_tls(struct cli *cli);
 int run_ui(struct cli *cli);
+int run_upgrade(struct cli *cli);
 int run_rotate_passwords(struct cli *cli);
 int run_archive_acknowledge(struct cli *cli);
 

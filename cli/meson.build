@@ -5,7 +5,7 @@ cli_commands = files('answers.c', 'backups.c',
   'change.c', 'client.c', 'config.c', 'config_change.c', 'config_edit.c',
   'config_follow.c', 'config_show.c', 'config_values.c', 'confirm.c', 'discarded.c', 'drift.c', 'follow.c',
   'history.c', 'recovery.c', 'move.c', 'operation.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c',
-  'sites.c', 'status.c', 'table.c', 'wait.c')
+  'sites.c', 'status.c', 'table.c', 'upgrade.c', 'wait.c')
 
 cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone.c', 'setup/commands.c', 'setup/group.c',
   'setup/host.c', 'setup/import.c', 'setup/invite.c', 'setup/leave.c', 'setup/nodes.c', 'setup/plan.c',

@@ -10,6 +10,7 @@ const char *recovery_kind(const json_t *recovery)
 {
     return is_set(recovery, "restart")   ? "restart"
            : is_set(recovery, "restore") ? "restore"
+           : is_set(recovery, "upgrade") ? "upgrade"
                                          : text_of(recovery, "kind");
 }
 

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "cli/operation.h"
 #include "cluster/reasons.h"
+#include "cluster/upgrade.h"
 
 enum {
     STALL_MAX_MS = 60000,
@@ -71,6 +72,13 @@ static bool is_on_lost_host(const json_t *cluster, const json_t *node)
     return false;
 }
 
+static bool is_kept(const json_t *cluster, const json_t *node)
+{
+    const json_t *upgrade = json_object_get(cluster, "upgrade");
+    return strcmp(text_of(upgrade, "state"), "upgraded") == 0 &&
+           strcmp(text_of(json_object_get(upgrade, "roles"), text_of(node, "name")), ROLE_KEPT) == 0;
+}
+
 static enum progress judge_node(const struct wait *wait, const json_t *cluster, const json_t *node)
 {
     bool is_primary = strcmp(text_of(node, "name"), text_of(cluster, "primary")) == 0;
@@ -85,8 +93,9 @@ static enum progress judge_node(const struct wait *wait, const json_t *cluster, 
         if (wait->goal == GOAL_SETTLED && is_on_lost_host(cluster, node)) {
             return PROGRESS_DONE;
         }
-        /* Nothing is under way for a node that is fenced, held, or down without a repair. */
-        if ((strcmp(text_of(node, "role"), "fenced") == 0 && !has_duty) || is_set(node, "held")) {
+        /* Nothing is under way for a node that is fenced, held, kept, or down without a repair. */
+        if ((strcmp(text_of(node, "role"), "fenced") == 0 && !has_duty) || is_set(node, "held") ||
+            is_kept(cluster, node)) {
             return PROGRESS_DONE;
         }
         follows |= strcmp(text_of(node, "health"), "down") == 0;

@@ -1,7 +1,7 @@
 /* The commands that set up hosts and change the nodes of a cluster. */
 #include "cli/command.h"
-#include "cli/setup/rotation.h"
 #include "cli/setup/internal.h"
+#include "cli/setup/rotation.h"
 
 static enum omission change_without_arguments(const struct cli *cli)
 {
