@@ -41,6 +41,7 @@ NOT_OURS = {
     "the output of a hook": ["warning: ", "ssh-node: "],
     "the commands of pgbouncer-console.sh": ["--wait "],
     "the reason of a restore's own pause": ["a restore is replacing the data"],
+    "the reason of an upgrade's own pause": ["a major upgrade has stopped the servers"],
     "the count of clones in duty_why": ["after one clone, ", "after two clones, "],
     "an observation's sync_names": [", but "],
 }
