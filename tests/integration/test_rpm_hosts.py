@@ -6,17 +6,17 @@ import pytest
 
 from lab import packages
 from lab.controllers import ROOT
-from lab.guides import adapt, blocks, check_output, outputs, section
+from lab.guides import blocks, check_output, outputs, section
 from lab.hosts import Lab
 from lab.installation import NEWEST, PASSWORD, POOLED_DSN, TOKEN, Installation, ask, commands
 from lab.machines import Machine
 from lab.rpm_machines import RpmMachine
+from lab.upgrades import Upgradable
 from lab.waits import wait_for
-from lab.writer import check
 
 pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600), pytest.mark.needs("portable", "postgres-16")]
 
-OLD = "16"  # test_major_upgrade_guide.py says why.
+OLD = "16"
 PAGE = section("install.md", "RPM hosts")
 CREATE_APP = f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; CREATE DATABASE app OWNER app"
 # It ends only once the test allows that, and notes which process has begun and which has ended.
@@ -157,44 +157,22 @@ def test_pgbouncer_in_use_and_rhels_own_server(lab: Lab) -> None:
 
 
 def test_major_upgrade(lab: Lab) -> None:
-    subprocess.run([ROOT / "tools/postgres", OLD], check=True)
-    site = install(lab, OLD, next_version=NEWEST)
-    db1, db2, db3 = site.machines
+    site = Upgradable(lab, OLD, machine_type=RpmMachine, package=packages.portable("rpm")[0],
+                      page=PAGE.replace(NEWEST, OLD))
+    db1 = site.machines[0]
+    site.fill()
     client = site.client()
-    variables, = blocks("major-upgrade.md", "Before you begin")
-    variables = adapt(variables, {"OLD=15 NEW=18": f"OLD={OLD} NEW={NEWEST}"})
-    _, release, pause, _, _, resume, analyze, _, _, apply, _ = blocks("major-upgrade.md", "Steps")
-    packaged, create, convert, copy, drop = blocks("reference/major-upgrade.md", "On RPM hosts")
-
-    def paste(block: str, *machines: Machine) -> str:
-        return "".join(machine.run(variables + block) for machine in machines or site.machines)
-
-    paste(packaged)
-    assert "Clusters are compatible" in paste(create, db1)
-    paste(release, db1)
-    paste(pause)
-    paused = time.monotonic()
-    assert f"Manage PostgreSQL {NEWEST}" in paste(convert, db1)
-    paste(resume)
-    client.wait_write(db1.address)
-    paste(analyze, db1)
-    for machine in (db2, db3):
-        assert f"Manage PostgreSQL {NEWEST}" in paste(copy, machine)
-    paste(apply, db1)
-    for machine in site.machines:
-        machine.use(NEWEST)
-    site.wait_healthy(can_fail_over=True)
-    paste(drop)
+    site.upgrade()
+    site.finish()
+    site.check_data()
 
     site.restart(db1)
     assert site.wait_healthy(can_fail_over=True) is not db1
     for machine in site.machines:
         assert machine.value("SHOW cluster_name") == machine.name
         assert machine.value("SHOW hba_file") == f"{machine.etc}/pg_hba.conf"
+        assert machine.run(f"systemctl is-enabled {machine.unit} postgresql-{OLD}", expect=None).split() == [
+            "enabled", "disabled"]
     client.wait_write(other_than=db1.address)
     assert not client.failures()
-    ledger = client.stop()
-    site.wait_caught_up()
-    for is_old in (True, False):  # The new release counts timelines from 1 again.
-        verdict = check([each for each in ledger if (each.end < paused) == is_old], *site.machines)
-        assert verdict.sound, verdict
+    assert site.verdict().sound

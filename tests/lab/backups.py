@@ -45,8 +45,8 @@ def now():
 
 
 def read_ledger(machine, port=5432):
-    query = "SELECT id FROM ledger"
-    return set(map(int, machine.run(f"{AS_POSTGRES} {machine.bin}/psql -XAt -p {port} -c '{query}' app").split()))
+    psql = f"{machine.bin}/psql -XAt -h /run/postgresql -p {port}"
+    return set(map(int, machine.run(f"{AS_POSTGRES} {psql} -c 'SELECT id FROM ledger' app").split()))
 
 
 class BackedUp(Installation):

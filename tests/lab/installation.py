@@ -217,10 +217,13 @@ class Installation:
         client.wait_write()
         return client
 
+    def status_of_machines(self):
+        return self.machines[0].status()
+
     def wait_healthy(self, can_fail_over=False, timeout=None):
         """Until all programs run, all nodes are in service, and each pooler leads to the primary, which is returned."""
         def find():
-            status = self.machines[0].status()
+            status = self.status_of_machines()
             primary = find_primary(status, self.machines)
             if can_fail_over and not status["failover_ready"]["ready"]:
                 raise NotYet(f"cannot fail over: {status['failover_ready']['reason']}")

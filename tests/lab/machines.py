@@ -100,7 +100,7 @@ def release_mounts(place, version):
     """Commands that put a release of `./dev postgres` where Debian would install it. dpkg can replace its programs."""
     if packages.is_installed(version):
         return ""
-    source, root = postgres.CACHE / f"pg-{version}", place / "root"
+    source, root = postgres.find_cached(version), place / "root"
     programs, shared = f"usr/lib/postgresql/{version}", f"usr/share/postgresql/{version}"
     upper = f"{place}/programs-{version}"
     layers = f"lowerdir={source}/{programs},upperdir={upper},workdir={upper}-work"

@@ -67,7 +67,7 @@ def postgresql(version, directory):
                 shutil.copy2(path, tree / path.relative_to("/"), follow_symlinks=False)
         control, scripts = _run("dpkg-query", "--status", name), f"/var/lib/dpkg/info/{name}."
     else:
-        source, programs = postgres.CACHE / f"pg-{version}", f"usr/lib/postgresql/{version}"
+        source, programs = postgres.find_cached(version), f"usr/lib/postgresql/{version}"
         if (source / "DEBIAN").exists():
             shutil.copytree(source / programs, tree / programs, symlinks=True)
             control, scripts = (source / "DEBIAN/control").read_text(), f"{source}/DEBIAN/"

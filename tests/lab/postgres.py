@@ -29,6 +29,7 @@ PORT = 5432  # On loopback each server has another: Postgres.port.
 USER = "postgres" if loopback.IS_ROOT else pwd.getpwuid(os.geteuid()).pw_name
 PROGRAMS = pathlib.Path("/usr/lib/postgresql")
 CACHE = pathlib.Path(os.environ.get("PGREGENT_CACHE", "/var/cache/pgregent"))  # Where tools/postgres puts other versions.
+MINORS = {}  # By major version: the minor release that machines get in place of the usual one.
 ROLES = ("pgregent", "replicator", "rewinder", "app", "writer")
 NOBODY = "ANY 1 (pgregent_none)"  # A list is never empty on a standby: the promoted server would not wait (R13).
 
@@ -84,6 +85,10 @@ REWINDER_GRANTS = """
 GRANT EXECUTE ON FUNCTION pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
     pg_read_binary_file(text, bigint, bigint, boolean) TO rewinder;
 """
+
+
+def find_cached(major):
+    return CACHE / f"pg-{MINORS.get(major, major)}"
 
 
 def installed_version():

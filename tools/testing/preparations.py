@@ -23,7 +23,8 @@ PREPARATIONS = [
         exports=("PGREGENT_RPM", "PGREGENT_TARBALL")),
     Job("ubuntu", ["tools/package", "ubuntu"], needs=("package",), environment=NO_LINTIAN,
         exports=("PGREGENT_UBUNTU",)),
-    *(Job(f"postgres-{version}", ["tools/postgres", str(version)], unavailable=NO_SOURCE) for version in VERSIONS),
+    *(Job(f"postgres-{version}", ["tools/postgres", str(version)], unavailable=NO_SOURCE)
+      for version in (*VERSIONS, "17.5")),
     Job("release-0.3.0", ["tools/release", "ab9251a1", "package"], needs_root=True),
     Job("newest-frontends", ["tools/frontends", "sid"], needs_root=True),
     Job("patroni-4", ["tools/patroni"], needs_root=True),

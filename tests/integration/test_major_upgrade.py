@@ -1,0 +1,243 @@
+"""`pgregent upgrade` on real installations, under clients on both routes."""
+import json
+
+import pytest
+
+from lab import postgres
+from lab.backups import AS_POSTGRES, REFUSED, now
+from lab.guides import blocks
+from lab.installation import NEWEST
+from lab.machines import MachineWithDisk
+from lab.upgrades import Upgradable
+from lab.waits import wait_for
+
+pytestmark = [pytest.mark.timeout(900), pytest.mark.needs("postgres-16")]
+
+UPGRADE = f"upgrade --to {NEWEST}"
+SLOTS = "SELECT slot_name FROM pg_replication_slots WHERE slot_name !~ '^pgregent' ORDER BY 1"
+NODE_FILES = "SELECT pg_relation_filepath('orders')"
+
+
+def inode(machine):
+    return machine.path(f"{machine.data}/{machine.value(NODE_FILES, 'app')}").stat().st_ino
+
+
+def schedule(site):
+    listing = site.json("backup list")
+    return {key: listing[key] for key in listing if key.endswith("every_seconds") or key == "at"}
+
+
+def test_upgrade_as_the_guide_has_it(lab):
+    site = Upgradable(lab, "16")
+    db1, db2, db3 = site.machines
+    site.fill()
+    db1.sql("SELECT pg_create_physical_replication_slot('barman', true)")
+    site.wait_caught_up()
+    inodes = [inode(machine) for machine in site.hosts]
+    pooled, reader, direct = site.client(), site.client(reads=True), site.client(direct=True)
+    _install, rehearse, upgrade, finish = blocks("major-upgrade.md", "Steps")
+
+    assert "wait for about" in db3.run(rehearse)
+    output = db2.run(upgrade)
+    assert "clients waited for" in output and "newer version: amcheck" in output
+    assert site.adopt_upgrade() is db1 and site.machines == [db1, db2]
+    assert "db2_e" in db1.value("SHOW synchronous_standby_names")
+    assert "db3" in site.problems()["major_upgrade_unfinished"]["message"]
+    assert db1.sql(SLOTS) == [("barman",)] and db1.value("SELECT count(*) FROM cache", "app") == 1000
+    last = site.history()[-1]
+    assert last["upgrade"] and not last["accept_loss"] and not last["restore"]
+    site.check_data()
+
+    db3.run(finish)
+    site.use(NEWEST)
+    site.check_tidy()
+    assert [inode(machine) for machine in site.hosts] == inodes  # No node was cloned.
+    for client in (pooled, reader, direct):
+        client.wait_write()
+    assert not pooled.failures() and not reader.failures()
+    wait_for(lambda: " 0 warnings" in site.cli("check"), "check has nothing to say", every=1)
+
+    site.kill_postmaster(db1)
+    pooled.wait_write(other_than=db1.address)
+    site.wait_healthy(can_fail_over=True)
+    site.check_data()
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+@pytest.mark.parametrize("old", [pytest.param(old, marks=pytest.mark.needs(f"postgres-{old}"))
+                                 for old in ("13", "16", "17.5")])
+def test_everything_carries_over(lab, old, monkeypatch):
+    # pg_upgrade needs a new release that is as recent as the old one. 17.5 also refuses max_slot_wal_keep_size.
+    monkeypatch.setitem(postgres.MINORS, old[:2], old)
+    old = old[:2]
+    site = Upgradable(lab, old)
+    db1, db2, db3 = site.machines
+    has_failover_slots = int(old) >= 17
+    site.fill()
+    site.cli("config set wal_level=logical work_mem=7MB --restart" +
+             " hot_standby_feedback=on sync_replication_slots=on" * has_failover_slots)
+    site.cli("config set --hba 'hostssl app app 10.9.0.0/16 scram-sha-256'")
+    site.set_up("--every 6h --at 03:30 --prove-every 0")
+    site.make_primary(db2)
+    site.make_primary(db1)
+    db1.sql("SELECT pg_create_physical_replication_slot('barman', true)")
+    option = ", failover => true" * has_failover_slots
+    db1.sql(f"SELECT pg_create_logical_replication_slot('changes', 'test_decoding'{option})", "app")
+    before, history = schedule(site), site.history()
+    consumer = db1.start(f"{AS_POSTGRES} /usr/lib/postgresql/{NEWEST}/bin/pg_recvlogical -h /run/postgresql -d app "
+                         "--slot changes --start --file /tmp/changes --fsync-interval 1 --status-interval 1")
+    pooled = site.client()
+    site.client(direct=True)
+
+    if not has_failover_slots:
+        assert "logical replication slot changes" in site.cli(UPGRADE, expect=REFUSED)
+    began = now()
+    site.upgrade("--accept-loss" * (not has_failover_slots))
+    assert db1.sql(SLOTS) == [("barman",), *[("changes",)] * has_failover_slots]
+    assert [each["id"] for each in site.history()[:-1]] == [each["id"] for each in history]
+    assert schedule(site) == before
+    assert db2.value("SHOW work_mem") == "7MB" and "10.9.0.0/16" in db2.run(f"cat {db2.etc}/pg_hba.conf")
+    site.cli("config set work_mem=8MB")  # While db3 is kept.
+    site.wait_backup_after(began)
+    site.check_data()
+    site.finish()
+    wait_for(lambda: db3.value("SHOW work_mem") == "8MB", "db3 has the declared settings", every=0.5)
+    site.cli("backup prove")
+    pooled.wait_write()
+    assert not pooled.failures()
+
+    if has_failover_slots:
+        newest = pooled.wait_write().id
+        wait_for(lambda: f"id[bigint]:{newest} " in db1.run("cat /tmp/changes"), "the consumer has it", every=0.5)
+        changes = db1.run("cat /tmp/changes")
+        assert all(f"id[bigint]:{each.id} " in changes for each in pooled.operations() if each.id <= newest)
+        wait_for(lambda: all(("changes",) in each.sql(SLOTS) for each in (db2, db3)), "the slot is copied", every=0.5)
+    site.fail_over()
+    consumer.communicate()
+    site.check_data()
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_obstacles_are_named_before_a_client_notices(lab):
+    site = Upgradable(lab, "16")
+    db1, db2, db3 = site.machines
+    site.fill()
+    clients = [site.client(), site.client(direct=True)]
+    programs, shared = f"/usr/lib/postgresql/{NEWEST}", f"/usr/share/postgresql/{NEWEST}"
+
+    def check_refused(*causes):
+        output = site.cli(UPGRADE, expect=REFUSED)
+        assert all(cause in output for cause in causes), output
+        site.wait_end("failed")
+
+    for machine, path, causes in ((db3, f"{programs}/bin/pg_upgrade", ["db3", "pg_upgrade does not exist"]),
+                                  (db2, f"{programs}/lib/amcheck.so", ["db2", "library $libdir/amcheck"])):
+        machine.run(f"mv {path} {path}.away")
+        check_refused(*causes)
+        machine.run(f"mv {path}.away {path}")
+    db3.run(f"mount -t tmpfs tmpfs {shared}/extension")
+    check_refused("db3", "extension amcheck")
+    db3.run(f"umount {shared}/extension")
+    db2.sql("ALTER SYSTEM SET old_snapshot_threshold = -1")
+    check_refused("db2", "old_snapshot_threshold")
+    db2.sql("ALTER SYSTEM RESET old_snapshot_threshold")
+    with db2.nearly_full_disk(200):
+        check_refused("db2", "MB free")
+    db1.sql("CREATE TABLE obstacle (kind regproc)", "app")
+    check_refused("pg_upgrade --check", "public.obstacle.kind")
+    db1.sql("DROP TABLE obstacle", "app")
+    db3.run(f"pg_createcluster {NEWEST} main -- --no-sync")
+    check_refused("db3", f"pg_dropcluster --stop {NEWEST} main")
+    db3.run(f"test -e /var/lib/postgresql/{NEWEST}/main/PG_VERSION; pg_dropcluster {NEWEST} main")
+    assert "runs PostgreSQL 16" in site.cli("upgrade --to 16", expect=REFUSED)
+    assert "expected a major release" in site.cli("upgrade --to latest", expect=REFUSED)
+    for options in ("--dry-run", f"--to {NEWEST} --finish"):
+        site.cli(f"upgrade {options}", expect=2)
+
+    rehearsed = json.loads(site.cli(f"{UPGRADE} --dry-run --output json"))
+    assert rehearsed["state"] == "rehearsed" and rehearsed["expected_pause_ms"] > 0
+    site.check_tidy()
+    assert [client.failures() for client in clients] == [[], []] and not site.history()
+
+
+@pytest.mark.on_request
+def test_return_to_the_kept_standby_costs_the_later_commits(lab):
+    site = Upgradable(lab, "16")
+    db1, db2, db3 = site.machines
+    site.fill()
+    site.set_up("--prove-every 0")
+    site.client()
+    moment = site.take_moment()
+    site.upgrade()
+    site.write()
+    site.make_primary(db2)
+    with site.without_power(db3):  # It must not start with stale data.
+        pass
+    wait_for(lambda: db3.run("ss -Hltn sport = 7433"), "the agent of db3 is back")
+    assert not db3.run("pgrep -x postgres", expect=None)
+    assert "DISCARDS every commit since" in site.cli("upgrade --revert </dev/null", expect=REFUSED)
+
+    began = now()
+    db1.run(*blocks("major-upgrade.md", "Go back"), typed="y\n")
+    assert site.use("16") is db3
+    for machine in site.hosts:
+        assert {id for id, in machine.sql("SELECT id FROM ledger", "app")} == moment.ids
+    assert db2.path(f"/var/lib/postgresql/{NEWEST}/main/PG_VERSION").exists()
+    site.check_data()
+    site.check_routes()
+    site.wait_backup_after(began)
+    site.finish("16")
+
+    site.upgrade("--keep none")
+    assert "no standby was kept" in site.cli("upgrade --revert --yes", expect=REFUSED)
+    site.finish()
+    site.check_data()
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_two_nodes_whose_data_and_wal_have_disks_of_their_own(lab):
+    site = Upgradable(lab, "16", hosts={"db1": "", "db2": "", "witness": "--witness"}, machine_type=MachineWithDisk)
+    db1, db2 = site.machines
+    site.fill()
+    site.cli("stop --yes")
+    for machine in site.hosts:
+        machine.run(f"mv {machine.data}/pg_wal /srv/wal; ln -s /srv/wal {machine.data}/pg_wal; "
+                    f"mount --bind {machine.data} {machine.data}")
+    site.cli("start")
+    client = site.client()
+    assert "only a backup leads back" in site.cli(UPGRADE)
+    site.wait_end("upgraded")
+    site.cli("upgrade --finish")
+    for machine in site.hosts:
+        machine.use(NEWEST)
+        machine.data = f"/var/lib/postgresql/16/main/postgresql-{NEWEST}"
+        assert machine.value("SHOW data_directory") == machine.data
+        assert machine.run(f"ls {machine.data}/..; ls /srv/wal | cut -d. -f1").split() == [
+            f"postgresql-{NEWEST}", "pgregent-clone"]
+    assert not client.failures()
+    site.make_primary(db2)
+    site.cli("node reclone main db1 --yes --wait")
+    site.check_data()
+    assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_backup_from_before_the_upgrade_is_restored_as_the_reference_says(lab):
+    site = Upgradable(lab, "16")
+    db1 = site.machines[0]
+    site.set_up("--prove-every 0")
+    moment = site.pass_moment()
+    began = now()
+    site.upgrade("--keep none")
+    site.finish()
+    site.wait_backup_after(began)
+    assert "earlier major release" in site.cli(f"restore --to {moment} --dry-run", expect=REFUSED)
+    listing, restore = blocks("reference/major-upgrade.md", "Restore a backup from before the upgrade")
+    label = json.loads(db1.run(f"{listing.strip()} --output=json"))[0]["backup"][0]["label"]
+    db1.run(restore.replace("LABEL", label).replace("'2027-01-31 14:05+01'", str(moment)))
+    query = f"{AS_POSTGRES} /usr/lib/postgresql/16/bin/psql -XAt -h /tmp -p 5439 app -c"
+    wait_for(lambda: db1.run(f"{query} 'SELECT pg_is_in_recovery()'", expect=None).strip() == "f", "the copy is open")
+    assert set(map(int, db1.run(f"{query} 'SELECT id FROM ledger'").split())) == moment.ids

@@ -1,0 +1,112 @@
+"""Whatever dies during `pgregent upgrade`, the cluster ends on one release, with every acknowledged commit."""
+import pytest
+
+from lab.backups import WORKER, kill
+from lab.installation import NEWEST
+from lab.upgrades import Upgradable
+
+pytestmark = [pytest.mark.on_request, pytest.mark.sanitized, pytest.mark.timeout(1800),
+              pytest.mark.needs("postgres-16")]
+
+OLD = "16"
+
+
+def prepare(lab, **options):
+    site = Upgradable(lab, OLD, **options)
+    site.fill()
+    site.use_failpoints()
+    site.client()
+    site.client(direct=True)
+    return site
+
+
+def stop_at(site, machine, unit, point):
+    """Begins an upgrade, and returns when that daemon or its worker has stopped at the failpoint."""
+    site.arm(machine, unit, f"upgrade.{point}")
+    machine.run(f"systemctl restart {unit}")
+    site.arm(machine, unit, None)
+    site.wait_healthy(can_fail_over=True)
+    if unit == "pgregentd" and site.leader() is not machine:
+        site.cli(f"controller transfer {machine.name}")
+        site.wait_status(lambda status: status["leader"] == machine.name and
+                         all(node["agent"]["reachable"] for node in status["nodes"]), f"{machine.name} leads")
+    command = site.others(machine)[0].start(f"pgregent upgrade --to {NEWEST}")
+    site.wait_stopped(machine, point)
+    return command
+
+
+def check_undone(site, command):
+    output = command.communicate()[0]
+    assert command.returncode != 0 and f"stays on PostgreSQL {OLD}" in output, output
+    site.wait_end("failed")
+    primary = site.use(OLD)
+    site.check_tidy()
+    site.check_data()
+    for client in site._writers:
+        client.wait_write()
+    verdict = site.verdict_so_far()
+    assert verdict.sound, verdict
+    return primary
+
+
+def test_leader_is_killed_at_each_step(lab):
+    site = prepare(lab)
+    db1, db2, _ = site.machines
+    for point in ("checking", "stage0", "stage3", "stage4", "stage5", "stage6", "stage7", "promoting"):
+        command = stop_at(site, db2, "pgregentd", point)
+        kill(db2, "pgregentd")
+        assert check_undone(site, command) is db1, point
+    assert db1.value("SELECT count(*) FROM cache", "app") == 1000 and not site.history()
+
+    command = stop_at(site, db2, "pgregentd", "recorded")  # From here on the clients resume.
+    kill(db2, "pgregentd")
+    assert f"runs PostgreSQL {NEWEST}" in command.communicate()[0]
+    site.adopt_upgrade()
+    site.finish()
+    site.check_data()
+    assert site.verdict().sound
+
+
+@pytest.mark.parametrize("name, points", [
+    ("db1", ("configured", "checked", "flush", "hold", "stop", "convert", "converted", "switched", "started", "link")),
+    ("db2", ("configured", "convert", "link", "linked", "switched", "started"))], ids=["primary", "standby"])
+def test_agent_is_killed_at_each_step(lab, name, points):
+    site = prepare(lab)
+    for point in points:
+        command = stop_at(site, site[name], "pgregent-agent", point)
+        kill(site[name], "pgregent-agent", WORKER)
+        assert check_undone(site, command) is site["db1"], point
+    assert site["db1"].value("SELECT count(*) FROM cache", "app") == 1000 and not site.history()
+
+
+@pytest.mark.parametrize("point", ["converted", "started"])
+def test_host_of_the_primary_is_lost(lab, point):
+    site = prepare(lab)
+    db1, db2, _ = site.machines
+    command = stop_at(site, db1, "pgregent-agent", point)
+    with site.without_power(db1):
+        site._writers[0].wait_write(other_than=db1.address, timeout=120)
+    assert check_undone(site, command) is not db1
+
+
+def test_files_that_the_new_release_has_changed_are_not_used_again(lab):
+    site = prepare(lab)
+    db1, db2, db3 = site.machines
+    command = stop_at(site, db2, "pgregent-agent", "started")
+    for machine in (db1, db2):  # As a vacuum would.
+        machine.run(f"touch $(find {machine.data}/base -links 2 -size +0 | head -1)")
+    kill(db2, "pgregent-agent", WORKER)
+    assert check_undone(site, command) is db3
+
+
+def test_without_a_way_back_it_goes_on(lab):
+    site = prepare(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
+    db1, db2 = site.machines
+    command = stop_at(site, db2, "pgregent-agent", "link")
+    db1.run(f"touch $(find {db1.data}/base -links 2 -size +0 | head -1)")
+    kill(db2, "pgregent-agent", WORKER)
+    assert f"runs PostgreSQL {NEWEST}" in command.communicate()[0]
+    site.adopt_upgrade()
+    site.finish()
+    site.check_data()
+    assert site.verdict().sound
