@@ -100,7 +100,9 @@ def test_everything_carries_over(lab, old, monkeypatch):
     assert db2.value("SHOW work_mem") == "7MB" and "10.9.0.0/16" in db2.run(f"cat {db2.etc}/pg_hba.conf")
     site.cli("config set work_mem=8MB")  # While db3 is kept.
     site.wait_backup_after(began)
+    db1.sql("ALTER EXTENSION amcheck UPDATE", "app")
     site.check_data()
+    assert "operation.failed" not in db3.run(f"journalctl -u pgregent-agent --since @{int(began.timestamp())}")
     site.finish()
     wait_for(lambda: db3.value("SHOW work_mem") == "8MB", "db3 has the declared settings", every=0.5)
     site.cli("backup prove")

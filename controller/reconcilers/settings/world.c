@@ -235,7 +235,8 @@ void world_describe(const struct settings_state *state, const struct core *core,
     for (uint32_t i = 0; i < NODES_MAX && !ret_world->is_suspended; i++) {
         struct settings_node *node = &ret_world->nodes[i];
         struct kept_problem why;
-        if (record->nodes[i].spec.name[0] == '\0' || record->nodes[i].leaving) {
+        /* A standby that is kept on another release gets the settings when it returns to service. */
+        if (record->nodes[i].spec.name[0] == '\0' || record->nodes[i].leaving || record->nodes[i].is_kept) {
             continue;
         }
         node->is_in_service = (in_service & NODE_BIT(i)) != 0;
