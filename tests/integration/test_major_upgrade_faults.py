@@ -28,8 +28,8 @@ def stop_at(site, machine, unit, point):
     site.wait_healthy(can_fail_over=True)
     if unit == "pgregentd" and site.leader() is not machine:
         site.cli(f"controller transfer {machine.name}")
-        site.wait_status(lambda status: status["leader"] == machine.name and
-                         all(node["agent"]["reachable"] for node in status["nodes"]), f"{machine.name} leads")
+        site.wait_status(lambda status: status["leader"] == machine.name, f"{machine.name} leads")
+    site.wait_status(lambda status: all(node["agent"]["reachable"] for node in status["nodes"]), "the agents answer")
     command = site.others(machine)[0].start(f"pgregent upgrade --to {NEWEST}")
     site.wait_stopped(machine, point)
     return command
