@@ -15,6 +15,7 @@
 #include "agent/upgrade/internal.h"
 #include "agent/wal/wal.h"
 #include "base/json_each.h"
+#include "cluster/declared_files.h"
 #include "cluster/repository.h"
 #include "cluster/server_programs.h"
 
@@ -92,23 +93,24 @@ static void require_links(struct job *job)
     }
 }
 
-/* @needs has "extension NAME" and "library NAME" as keys. */
+/* @needs has "extension NAME" and "library NAME" as keys, and a database that uses it as their values. */
 static void require_extensions(struct job *job, json_t *needs)
 {
     char libdir[PATH_MAX], missing[PHRASE_SIZE] = "";
     const char *need;
-    json_t *ignored;
+    json_t *database;
     struct program path, shared = {.arguments = ARGUMENTS(TEXT("%s/pg_config", job->bin), "--sharedir")};
     upgrade_run(job, &shared, "pg_config failed");
     const char *search_path = server_show(job, "dynamic_library_path", &path);
     (void)programs_find_libdir(job->bin, libdir);
-    json_object_foreach(needs, need, ignored)
+    json_object_foreach(needs, need, database)
     {
         const char *name = strchr(need, ' ') + 1;
         if (starts_with(need, "extension")
                 ? !path_exists(TEXT("%s/extension/%s.control", shared.output, name))
                 : search_path != NULL && !programs_have_library(libdir, search_path, name)) {
-            text_join(missing, sizeof missing, ", ", need);
+            text_join(missing, sizeof missing, ", ",
+                      PHRASE("%s (in database %s)", need, json_string_value(database)));
         }
     }
     if (*missing != '\0') {
@@ -123,15 +125,33 @@ static void require_start(struct job *job)
     struct program program;
     (void)check_find_faults(job, NULL, &faults);
     if (faults.n > 0) {
-        upgrade_refuse(job, PHRASE("PostgreSQL %u cannot use this configuration", job->version),
-                       faults.list[0],
-                       "Change that on the old release, with \"pgregent config\" if it is declared.");
+        upgrade_refuse(
+            job, PHRASE("PostgreSQL %u cannot use this configuration", job->version), faults.list[0],
+            "That is a copy of the old release's file. Change the original, with \"pgregent config\" if the setting is declared.");
     }
     const char *data = server_show(job, "data_directory", &program);
     if (data == NULL || !path_is_same(data, job->data)) {
         upgrade_refuse(job, "data_directory is set in an included file", NULL,
                        "Move that line to postgresql.conf.");
     }
+}
+
+/* A declared setting cannot get the new paths, nor can a file elsewhere, which both releases read. */
+static void require_no_old_paths(struct job *job)
+{
+    PGresult *rows = upgrade_ask(
+        job, "postgres",
+        "WITH old AS (SELECT ARRAY[current_setting('data_directory') || '/',"
+        " substring(current_setting('config_file') FROM '.*/')] AS paths)"
+        " SELECT format('%s in %s', name, sourcefile) FROM pg_file_settings, old, unnest(paths) AS path"
+        " WHERE strpos(setting, path) > 0 AND (NOT sourcefile ^@ ANY (paths) OR sourcefile LIKE '%/" DECLARED_FILE
+        "')");
+    if (PQntuples(rows) > 0) {
+        upgrade_refuse(job,
+                       PHRASE("%s names a file that is deleted with the old release", PQgetvalue(rows, 0, 0)),
+                       NULL, "Move that file to another directory, and change the setting.");
+    }
+    PQclear(rows);
 }
 
 /* --- On the primary */
@@ -228,11 +248,12 @@ void upgrade_check(struct job *job)
     side_aim(job, OLD);
     require_links(job);
     require_room(job);
+    require_no_old_paths(job);
     upgrade_ask_all(
         job,
         "SELECT 'extension ' || extname FROM pg_extension UNION SELECT 'library ' || probin FROM pg_proc"
         " WHERE oid >= 16384 AND prolang = 13 AND probin IS NOT NULL"
-        " UNION SELECT 'library ' || plugin FROM pg_replication_slots WHERE plugin IS NOT NULL",
+        " UNION SELECT 'library ' || plugin FROM pg_replication_slots WHERE database = current_database()",
         needs);
     job->result = json_pack("{s:i, s:I}", "from", (int)job->version, "wait_limit_ms",
                             (json_int_t)hold_find_limit_ms(job));

@@ -3,6 +3,8 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "agent/server/journal.h"
 #include "agent/server/server.h"
@@ -11,7 +13,10 @@
 
 #define DIRECTORY_OF(side) dirname(TEXT("%s", side_text((side), "config_file")))
 
-static void copy_with_new_paths(struct job *job, const char *from, const char *to)
+enum { TEXT_FILE_MAX = 16 << 20 };
+
+/* The caller frees the result. */
+static char *with_new_paths(const char *text)
 {
     const char *name = strrchr(DIRECTORY_OF(OLD), '/') + 1;
     const unsigned old = side_version(OLD), new = side_version(NEW);
@@ -20,9 +25,8 @@ static void copy_with_new_paths(struct job *job, const char *from, const char *t
                                     {DIRECTORY_OF(OLD), DIRECTORY_OF(NEW)},
                                     {TEXT("/%u-%s.", old, name), TEXT("/%u-%s.", new, name)},
                                     {TEXT("'%u/%s'", old, name), TEXT("'%u/%s'", new, name)}};
-    char *text = file_load(from), *copy;
+    char *copy;
     size_t length;
-    job_require(job, text != NULL, "read", from);
     FILE *out = string_open(&copy, &length);
     for (const char *at = text; at != NULL && *at != '\0';) {
         size_t i = 0;
@@ -36,7 +40,50 @@ static void copy_with_new_paths(struct job *job, const char *from, const char *t
         at += is_found ? strlen(pairs[i][0]) : 1;
     }
     (void)fclose(out);
+    return copy;
+}
+
+static void copy_with_new_paths(struct job *job, const char *from, const char *to)
+{
+    char *text = file_load(from);
+    job_require(job, text != NULL, "read", from);
+    char *copy = with_new_paths(text);
     job_require(job, file_replace(to, copy, true), "write", to);
+    free(copy);
+    free(text);
+}
+
+/* The old directories are deleted in the end, so no file or link of the copy may lead into them. A link to a shared file that
+ * does is replaced by a file. */
+static void rewrite_paths(struct job *job, const char *path)
+{
+    struct stat status;
+    char target[PATH_MAX] = "";
+    if (readlink(path, target, sizeof target - 1) > 0) {
+        char *new = with_new_paths(target);
+        const bool is_inner = strcmp(new, target) != 0;
+        job_require(job, !is_inner || (unlink(path) == 0 && symlink(new, path) == 0), "create", path);
+        free(new);
+        if (is_inner || *target != '/') {
+            return;
+        }
+    }
+    /* Listed first, since a file that is replaced may be read again, and the new path may contain the old one. */
+    struct names entries = {0};
+    DIR *stream = *target == '\0' ? opendir(path) : NULL;
+    for (const char *name; (name = directory_next(stream)) != NULL;) {
+        names_add(&entries, TEXT("%s/%s", path, name));
+    }
+    for (size_t i = 0; i < entries.n; i++) {
+        rewrite_paths(job, entries.list[i]);
+    }
+    names_release(&entries);
+    char *text = stat(path, &status) == 0 && S_ISREG(status.st_mode) && status.st_size < TEXT_FILE_MAX
+                     ? file_load(path)
+                     : NULL;
+    char *copy = text != NULL ? with_new_paths(text) : NULL;
+    job_require(job, copy == NULL || strcmp(copy, text) == 0 || file_replace(path, copy, true), "write",
+                path);
     free(copy);
     free(text);
 }
@@ -45,6 +92,7 @@ static void copy_entry(struct job *job, const char *from, const char *to)
 {
     upgrade_run(job, &(struct program){.arguments = ARGUMENTS("cp", "-RT", "--preserve=mode", from, to)},
                 PHRASE("could not copy %s", from));
+    rewrite_paths(job, to);
 }
 
 /* What pgregent or the packages have set for one release, and the other needs differently. */

@@ -66,7 +66,7 @@ _Noreturn void upgrade_refuse(struct job *job, const char *message, const char *
 void upgrade_run(struct job *job, struct program *program, const char *failure);
 /* As a superuser, for as long as the leader waits. The caller clears the result. */
 PGresult *upgrade_ask(struct job *job, const char *database, const char *sql);
-/* Adds the first column of the rows from all databases to @found, as keys. */
+/* Adds the first column of the rows from all databases to @found, as keys. The value is one of those databases. */
 void upgrade_ask_all(struct job *job, const char *sql, json_t *found);
 
 /* --- configuration.c */

@@ -253,7 +253,8 @@ void upgrade_ask_all(struct job *job, const char *sql, json_t *found)
     for (int i = 0; i < PQntuples(databases); i++) {
         PGresult *rows = upgrade_ask(job, PQgetvalue(databases, i, 0), sql);
         for (int row = 0; row < PQntuples(rows); row++) {
-            (void)json_object_set_new_nocheck(found, PQgetvalue(rows, row, 0), json_true());
+            (void)json_object_set_new_nocheck(found, PQgetvalue(rows, row, 0),
+                                              json_printable(PQgetvalue(databases, i, 0)));
         }
         PQclear(rows);
     }
