@@ -174,7 +174,7 @@ void convert_clean(struct job *job)
 }
 
 /* The dump is of the kind that pg_upgrade uses, so no script of an extension runs. What fails to load only makes the copy
- * incomplete. */
+ * incomplete. No text is converted, since the script names each database while it is connected to the one before. */
 uint64_t convert_rehearse(struct job *job)
 {
     char home[PATH_MAX], host[PATH_MAX], options[PATH_MAX];
@@ -184,12 +184,12 @@ uint64_t convert_rehearse(struct job *job)
     job_require(job, mkdir(home, 0700) == 0 && postmaster_read(job->data, &postmaster), "create", home);
     upgrade_run(
         job,
-        &(struct program){.arguments = ARGUMENTS(TEXT("%s/pg_dumpall", job->bin), "--binary-upgrade",
-                                                 "--schema-only", "--no-tablespaces", "--no-role-passwords",
-                                                 "--no-subscriptions", "--no-sync", "--quote-all-identifiers",
-                                                 "--host", postmaster_host(&postmaster, job->data, host),
-                                                 "--port", TEXT("%u", postmaster.port), "--username",
-                                                 find_superuser(), "--file", dump)},
+        &(struct program){.arguments = ARGUMENTS(
+                              TEXT("%s/pg_dumpall", job->bin), "--binary-upgrade", "--schema-only",
+                              "--no-tablespaces", "--no-role-passwords", "--encoding=SQL_ASCII",
+                              "--no-subscriptions", "--no-sync", "--quote-all-identifiers", "--host",
+                              postmaster_host(&postmaster, job->data, host), "--port",
+                              TEXT("%u", postmaster.port), "--username", find_superuser(), "--file", dump)},
         "could not copy the schema");
     convert_initdb(job, OLD, old, "");
     convert_initdb(job, NEW, new, "");
