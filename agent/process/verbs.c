@@ -180,6 +180,7 @@ static void take_lock(struct job *job, bool waits)
     if (was_broken) {
         program_end_leftovers(job);
     }
+    upgrade_admit(job); /* The holder may have changed the release. */
 }
 
 /* The leader has given the server other orders since. It may be the primary, even in the epoch that began with

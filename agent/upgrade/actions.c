@@ -346,10 +346,16 @@ static bool is_for_old_cluster(const struct job *job)
 void upgrade_admit(struct job *job)
 {
     state_load(job);
-    if (!state_has(OLD) || job->system_identifier == 0) {
+    if (!state_has(OLD)) {
         return;
     }
-    if (is_for_old_cluster(job) && state_has("is_stopped") && strcmp(job->verb, "fence") != 0) {
+    /* A worker has the paths that its agent had when it began. */
+    const bool is_new = strcmp(side_in_use(), NEW) == 0;
+    if (strcmp(job->config->data_dir, side_text(is_new ? OLD : NEW, "data_dir")) == 0) {
+        job_try_later(job,
+                      PROBLEM(.code = "agent_busy", .message = "this host is changing to another release"));
+    }
+    if (is_for_old_cluster(job) && (is_new || state_has("is_stopped")) && strcmp(job->verb, "fence") != 0) {
         job_try_later(job, PROBLEM(.code = "agent_busy",
                                    .message = "this host has yet to return from the major upgrade"));
     }

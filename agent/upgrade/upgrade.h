@@ -10,7 +10,8 @@
 /* It takes its locks itself: a failover must not wait for the checks. */
 void verb_upgrade(struct job *job);
 
-/* Before any verb that changes the node. Fails the job while the host is on another release than the cluster. */
+/* Before any verb that changes the node, and again with the lock. Fails the job while the host is on another release than
+ * the cluster or the job. */
 void upgrade_admit(struct job *job);
 
 /* The controllers take every standby of an upgraded cluster for one that needs a clone (R17). This moves the host to the

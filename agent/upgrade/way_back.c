@@ -26,13 +26,6 @@ static void start(struct job *job)
     server_start(job);
 }
 
-static void remove_for_good(struct job *job, const char *side)
-{
-    side_remove(job, side, false);
-    json_decref(side_ask_root(job, "finish", 0));
-    state_end(job, json_count_at(upgrade_state, "id"));
-}
-
 /* PostgreSQL's manual gives the old server up once the new one has run. But a fenced server that is stopped without a
  * checkpoint has hardly ever written to a table, and the mark tells. */
 static bool leave_new_server(struct job *job)
@@ -68,12 +61,11 @@ static void revert(struct job *job)
         side_switch(job, OLD);
     }
     const char *data = side_text(NEW, "data_dir");
-    if (path_exists(TEXT("%s/PG_VERSION", data)) && !path_exists(TEXT("%s/standby.signal", data))) {
-        state_note(job, json_pack("{s:b, s:b}", "is_reverted", true, "is_stopped", false));
-        json_decref(side_ask_root(job, "reload", 0));
-    } else {
-        remove_for_good(job, NEW);
+    if (!path_exists(TEXT("%s/PG_VERSION", data)) || path_exists(TEXT("%s/standby.signal", data))) {
+        side_remove(job, NEW, false);
     }
+    state_note(job, json_pack("{s:b, s:b}", "is_reverted", true, "is_stopped", false));
+    json_decref(side_ask_root(job, "reload", 0));
 }
 
 /* The answer must be the same if it is asked for again, so the state stays until `finish`. */
@@ -129,7 +121,9 @@ void upgrade_finish(struct job *job)
     hold_end(job);
     if (state_has("is_undone")) {
         if (!state_has("is_stopped")) {
-            remove_for_good(job, NEW);
+            side_remove(job, NEW, false);
+            json_decref(side_ask_root(job, "finish", 0));
+            state_end(job, json_count_at(upgrade_state, "id"));
         }
         return;
     }
