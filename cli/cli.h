@@ -237,6 +237,8 @@ enum goal { GOAL_IDLE, GOAL_SETTLED, GOAL_STREAMING, GOAL_DRAINED, GOAL_FENCED }
 /* @node is NULL for the first two, which are about the whole cluster. */
 int wait_for_cluster(struct cli *cli, const char *cluster, const char *node, enum goal goal);
 int wait_for_hook(struct cli *cli, const char *cluster, const char *name, const char *event);
+/* Is @node stopped as the way back from a major upgrade? */
+bool is_kept(const json_t *cluster, const json_t *node);
 /* Unless --wait was given, says how to follow what has just started. */
 void suggest_wait(const struct cli *cli, const char *cluster);
 

@@ -180,7 +180,8 @@ static void report_aftermath(struct cli *cli)
     }
     JSON_EACH (item, json_object_get(reply.json, "nodes")) {
         if (strcmp(text_of(item, "name"), text_of(reply.json, "primary")) != 0 &&
-            !is_set(item, "streaming") && strcmp(text_of(item, "duty"), "none") != 0) {
+            !is_kept(reply.json, item) && !is_set(item, "streaming") &&
+            strcmp(text_of(item, "duty"), "none") != 0) {
             say("%s is not a standby yet; pgregent brings it back in the background\n",
                 text_of(item, "name"));
             suggest_wait(cli, cli->arguments[0]);

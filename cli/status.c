@@ -187,13 +187,14 @@ static const char *describe_state(const json_t *node)
     return streams ? "streaming" : is_running ? "catching up" : "";
 }
 
-static void show_nodes(const json_t *nodes, bool has_sites)
+static void show_nodes(const json_t *cluster)
 {
+    const bool has_sites = has(cluster, "sites");
     struct table *table = table_new(
         PHRASE("NODE ADDRESS%s ROLE TIMELINE REPLAYED LAG SYNC HEALTH STATE", has_sites ? " SITE" : ""));
-    JSON_EACH (node, nodes) {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         char lag[32];
-        const char *state = describe_state(node);
+        const char *state = is_kept(cluster, node) ? "kept on the old release" : describe_state(node);
         /* An older controller reports no problems, so the cause of a repair has to stand here. */
         const char *why = has(node, "repair") ? "" : text_of(node, "duty_why");
         format_lag(node, lag, sizeof lag);
@@ -216,11 +217,11 @@ static void show_nodes(const json_t *nodes, bool has_sites)
                   why);
     }
     table_print(table, "\n");
-    JSON_EACH (node, nodes) {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         say("%s", json_is_object(json_object_get(node, "progress")) ? "\n" : "");
         show_progress(stdout, node);
     }
-    JSON_EACH (node, nodes) {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const json_t *vip = json_object_get(json_object_get(node, "agent"), "vip");
         if (strcmp(text_of(vip, "state"), "held") == 0) {
             say("\nthe virtual address %s is on %s\n", text_of(vip, "address"), text_of(node, "name"));
@@ -262,7 +263,7 @@ static int show_status(struct cli *cli)
             say("%s", i == 0 ? "" : "\n");
             show_headlines(cli, cluster);
             (void)show_problems(cluster, true);
-            show_nodes(json_object_get(cluster, "nodes"), has(cluster, "sites"));
+            show_nodes(cluster);
             show_sites(cluster);
             if (!has(cluster, "problems")) {
                 show_unfinished_work(cluster);

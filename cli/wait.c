@@ -72,7 +72,7 @@ static bool is_on_lost_host(const json_t *cluster, const json_t *node)
     return false;
 }
 
-static bool is_kept(const json_t *cluster, const json_t *node)
+bool is_kept(const json_t *cluster, const json_t *node)
 {
     const json_t *upgrade = json_object_get(cluster, "upgrade");
     return strcmp(text_of(upgrade, "state"), "upgraded") == 0 &&

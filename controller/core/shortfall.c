@@ -1,5 +1,6 @@
 #include <stdio.h>
 
+#include "cluster/upgrade.h"
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
 
@@ -111,6 +112,10 @@ static void explain_node(struct core *core, uint32_t node)
         (void)wait_because(core, .code = "node_fenced", .subject = name,
                            .message = PHRASE("%s is fenced by an operator", name),
                            .hint = PHRASE("Run \"pgregent node unfence %s %s\".", core->cluster, name));
+    } else if (it->is_kept) {
+        (void)wait_because(
+            core, .code = REASON_UPGRADE_KEPT, .subject = name,
+            .message = PHRASE("%s is stopped on the old release until the upgrade is finished", name));
     } else if (it->duty != DUTY_NONE) {
         const bool is_running =
             core->tasks[COMMAND_REJOIN][node].state == TASK_RUNNING && !core_host_is_silent(core, node);

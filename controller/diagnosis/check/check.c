@@ -309,7 +309,9 @@ void executor_check_managed(struct executor *executor, const struct spec *spec, 
 {
     struct action *action = new_check(executor, &spec->settings, run_preflight, CHECK_DEADLINE_MS, cb, data);
     for (unsigned i = 0; i < spec->n_nodes; i++) {
+        const uint32_t slot = core != NULL ? record_find(&core->record, spec->nodes[i].name) : NO_NODE;
         action->record.nodes[i].spec = spec->nodes[i];
+        action->inspection->skipped |= slot != NO_NODE && core->record.nodes[slot].is_kept ? NODE_BIT(i) : 0;
     }
     action->silent = silent;
     /* Not the stamp's: a server that was restored from a backup has an old one. */

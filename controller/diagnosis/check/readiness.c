@@ -290,6 +290,7 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
 {
     const struct settings *settings = &core->record.settings;
     nodeset specified = 0, synchronous = 0;
+    bool has_kept = false;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct node_status status;
         core_node_status(core, i, &status);
@@ -298,6 +299,7 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
         specified |=
             *node->spec.name != '\0' && node->spec.sync && i != core->record.primary ? NODE_BIT(i) : 0;
         synchronous |= status.streaming && node->spec.sync && may_follow ? NODE_BIT(i) : 0;
+        has_kept |= node->is_kept;
     }
     const unsigned left = count_left(core, synchronous);
     struct node_status primary;
@@ -318,7 +320,8 @@ static void count_standbys_left(const struct core *core, struct readiness *readi
                     "a failover now would leave too few synchronous standbys%s (%u of %u), so commits would %s"
                     " until another standby streams",
                     settings_elsewhere(settings), left, settings->acks, outcome),
-                .hint = "Bring back the missing standby, or add one."));
+                .hint = has_kept ? "The kept standby returns when you finish the upgrade."
+                                 : "Bring back the missing standby, or add one."));
 }
 
 static void judge_cooldown(const struct core *core, struct readiness *readiness)

@@ -285,6 +285,10 @@ static void begin_check(struct settings_state *state, const struct core *core)
     const char *name = core->record.nodes[order->node].spec.name;
     uint64_t asked_ms;
     const json_t *said = state->host->agent_settings(state->host->data, core, order->node, &asked_ms);
+    if (core->record.nodes[order->node].is_kept) {
+        pass_over(order, core, PROBLEM(.message = "it is stopped on the old release"));
+        return;
+    }
     if (said == NULL && !core_host_is_silent(core, order->node) &&
         core->now_ms - order->runner.since_ms < CONTACT_PATIENCE_MS) {
         return;

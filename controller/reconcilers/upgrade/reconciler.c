@@ -111,7 +111,19 @@ static bool take_request(void *self, const struct core *core, const struct reque
                             : request->kind == REQUEST_FORGET
                                 ? true
                                 : owns_cluster && request->kind != REQUEST_FAILOVER;
+    const uint32_t node = *request->node != '\0' ? record_find(&core->record, request->node) : NO_NODE;
     struct kept_problem why;
+    if (!upgrade->is_asking && node != NO_NODE && core->record.nodes[node].is_kept &&
+        (request->kind == REQUEST_REJOIN || request->kind == REQUEST_RECLONE ||
+         request->kind == REQUEST_DRAIN)) {
+        done(ctx, ERR_REFUSED,
+             PROBLEM(.code = REASON_UPGRADE_KEPT, .subject = request->node,
+                     .message = PHRASE("%s is stopped on the old release, as the way back from the upgrade",
+                                       request->node),
+                     .hint = PHRASE("When you no longer need that, run \"pgregent upgrade %s --finish\".",
+                                    core->cluster)));
+        return true;
+    }
     if (upgrade->is_asking || !interferes ||
         !conflicts_find(upgrade->host, core,
                         request->kind == REQUEST_FORGET ? INTENT_FORGET : INTENT_DISTURB_UPGRADE, &why)) {
