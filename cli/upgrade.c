@@ -127,7 +127,13 @@ static int begin(struct cli *cli, int64_t *ret_id)
     target_add(target, sizeof target, "accept_loss",
                cli->options[OPTION_ACCEPT_LOSS] != NULL ? "true" : NULL);
     target_add(target, sizeof target, "confirmed", is_interactive(cli) ? NULL : "true");
-    return order(cli, target, ret_id);
+    const int exit_code = order(cli, target, ret_id);
+    if (exit_code == EXIT_DONE && is_interactive(cli)) {
+        say_in(stderr, COLOR_NONE,
+               "Ctrl-C does not stop the upgrade; \"pgregent upgrade %s --cancel\" does.\n",
+               cli->arguments[0]);
+    }
+    return exit_code;
 }
 
 /* Even without a terminal it needs a yes, since it discards commits. */

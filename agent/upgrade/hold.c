@@ -98,9 +98,10 @@ void hold_begin(struct job *job)
     PGresult *paused = command(job, "PAUSE", patience_ms);
     if (paused == NULL && !has_sessions(pools)) {
         hold_end(job);
-        upgrade_refuse(job, PHRASE("PgBouncer did not pause within %llu ms", (unsigned long long)patience_ms),
-                       "A transaction is probably still open, on the primary or on a standby.",
-                       "End it, or raise switchover.pause_deadline.");
+        upgrade_refuse(
+            job, PHRASE("PgBouncer did not pause within %llu ms", (unsigned long long)patience_ms),
+            "A transaction is probably still open, on the primary or on a standby.",
+            "Find it by xact_start in pg_stat_activity and end it, or raise switchover.pause_deadline.");
     }
     PQclear(paused);
     PQclear(pools);

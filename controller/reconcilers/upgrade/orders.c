@@ -76,7 +76,7 @@ static bool begin(struct upgrade *upgrade, const struct core *core, const json_t
     if (*keep != '\0' && strcmp(keep, "none") != 0 && !may_be_kept(core, kept)) {
         return refuse(.code = REASON_UPGRADE_FAILED,
                       .message = PHRASE("%s is not a standby that can be kept", keep),
-                      .hint = "Name one that is not delayed, or none.");
+                      .hint = "Name a standby that is not delayed, or none.");
     }
     *state = (struct upgrade_state){
         .serial = state->serial,

@@ -23,6 +23,7 @@
 enum {
     MINUTE_MS = 60000,
     LONG_MS = 24 * 60 * MINUTE_MS, /* For work that grows with the database, while clients are served. */
+    CONFIRMATION_MS = 60 * MINUTE_MS,
     BRIEF_MS = 5000,
     OVERHEAD_MS = 2500, /* What clients wait beside pg_upgrade. */
     AGENT_RETURN_MS = 15000,
@@ -146,13 +147,14 @@ bool upgrade_find_obstacle(const struct upgrade *upgrade, const struct core *cor
         const bool is_primary = i == core->record.primary;
         struct node_status status;
         core_node_status(core, i, &status);
-        const char *fault =
-            *node->spec.name == '\0' || node->leaving                           ? NULL
-            : status.verdict != VERDICT_UP || node->fenced                      ? "is down"
-            : !is_primary && (!status.streaming || node->duty != DUTY_NONE)     ? "does not stream"
-            : node->drained && !core->record.paused                             ? "is drained"
-            : upgrade->host->agent_backup(upgrade->host->data, core, i) == NULL ? "has no agent that answers"
-                                                                                : NULL;
+        const bool follows = status.streaming || core_keeps_delay(core, i);
+        const char *fault = *node->spec.name == '\0' || node->leaving              ? NULL
+                            : status.verdict != VERDICT_UP || node->fenced         ? "is down"
+                            : !is_primary && (!follows || node->duty != DUTY_NONE) ? "does not stream"
+                            : node->drained && !core->record.paused                ? "is drained"
+                            : upgrade->host->agent_backup(upgrade->host->data, core, i) == NULL
+                                ? "has no agent that answers"
+                                : NULL;
         if (fault != NULL) {
             problem_keep(
                 ret_why,
@@ -222,6 +224,8 @@ static void step_ready(struct round *round)
 {
     if (round->state.confirmed) {
         enter(round, UPGRADE_CONVERTING);
+    } else if (runner_await(round->runner, CONFIRMATION_MS, "")) { /* It blocks switchovers. */
+        enter(round, UPGRADE_UNDOING);
     }
 }
 
@@ -382,7 +386,9 @@ static bool undoes(struct round *round, nodeset nodes)
 /* Or has had long enough for that. */
 static bool is_serving(const struct round *round)
 {
-    const nodeset expected = round->all & ~round->upgrade->left & ~round->upgrade->unsound;
+    /* A delayed standby streams only when it has replayed the WAL that it has. */
+    const nodeset expected = round->all & ~round->upgrade->left & ~round->upgrade->unsound &
+                             ~upgrade_find_nodes(round->core, &round->state, ROLE_CLONED);
     bool is = !record_is_recovering(round->record);
     for (uint32_t i = 0; i < round->core->n_slots; i++) {
         struct node_status status;
@@ -527,6 +533,11 @@ static void step_cleaning(struct round *round)
         ask_core(round, compose(round, REQUEST_RECLONE, find_unsound(round), false,
                                 "an upgrade was given up there"));
     } else if (runner->stage <= FINISH) {
+        /* Until the routes have moved, clients would reach the last primary, which is becoming a standby. */
+        if (step == UPGRADE_REVERTED && record_is_recovering(round->record) &&
+            !runner_await(runner, MINUTE_MS, "")) {
+            return;
+        }
         runner->stage = REPLACE;
         call(round, pending & ~upgrade->left, step == UPGRADE_REVERTED ? "release" : "finish", NULL, LONG_MS);
     } else if (runner->stage == REPLACE && stays && round->kept != NO_NODE &&
