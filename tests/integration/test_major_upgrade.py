@@ -4,7 +4,7 @@ import json
 import pytest
 
 from lab import postgres
-from lab.backups import AS_POSTGRES, REFUSED, now
+from lab.backups import AS_POSTGRES, REFUSED, now, read_ledger
 from lab.guides import blocks
 from lab.installation import NEWEST
 from lab.machines import MachineWithDisk
@@ -44,6 +44,9 @@ def test_upgrade_as_the_guide_has_it(lab):
     assert "db2_e" in db1.value("SHOW synchronous_standby_names")
     assert "db3" in site.problems()["major_upgrade_unfinished"]["message"]
     assert db1.sql(SLOTS) == [("barman",)] and db1.value("SELECT count(*) FROM cache", "app") == 1000
+    assert "kept on the old release" in site.cli("status") and " 0 errors" in site.cli("check")
+    for command in ("reclone db3 --yes", "drain db3 --undo"):
+        assert "the way back" in site.cli(f"node {command}", expect=REFUSED)
     last = site.history()[-1]
     assert last["upgrade"] and not last["accept_loss"] and not last["restore"]
     site.check_data()
@@ -78,6 +81,11 @@ def test_everything_carries_over(lab, old, monkeypatch):
     site.cli("config set wal_level=logical work_mem=7MB --restart" +
              " hot_standby_feedback=on sync_replication_slots=on" * has_failover_slots)
     site.cli("config set --hba 'hostssl app app 10.9.0.0/16 scram-sha-256'")
+    for machine in site.hosts:
+        machine.run(f"""cd {machine.etc}; echo 'geqo_effort = 3' >real.conf; ln -s $PWD/real.conf linked.conf
+                        echo "include '$PWD/linked.conf'" >conf.d/site.conf""")
+    db1.sql("CREATE DATABASE latin ENCODING LATIN1 LOCALE 'C' TEMPLATE template0")
+    db1.sql('CREATE DATABASE "zoë\'s data"')
     site.set_up("--every 6h --at 03:30 --prove-every 0")
     site.make_primary(db2)
     site.make_primary(db1)
@@ -105,6 +113,7 @@ def test_everything_carries_over(lab, old, monkeypatch):
     assert "operation.failed" not in db3.run(f"journalctl -u pgregent-agent --since @{int(began.timestamp())}")
     site.finish()
     wait_for(lambda: db3.value("SHOW work_mem") == "8MB", "db3 has the declared settings", every=0.5)
+    assert db3.value("SHOW geqo_effort") == 3
     site.cli("backup prove")
     pooled.wait_write()
     assert not pooled.failures()
@@ -140,11 +149,15 @@ def test_obstacles_are_named_before_a_client_notices(lab):
         check_refused(*causes)
         machine.run(f"mv {path}.away {path}")
     db3.run(f"mount -t tmpfs tmpfs {shared}/extension")
-    check_refused("db3", "extension amcheck")
+    check_refused("db3", "extension amcheck (in database app)")
     db3.run(f"umount {shared}/extension")
     db2.sql("ALTER SYSTEM SET old_snapshot_threshold = -1")
     check_refused("db2", "old_snapshot_threshold")
     db2.sql("ALTER SYSTEM RESET old_snapshot_threshold")
+    db2.run(f"""echo "ssl_crl_dir = '{db2.etc}/conf.d'" >/etc/site.conf
+                echo "include '/etc/site.conf'" >{db2.etc}/conf.d/site.conf""")
+    check_refused("db2", "ssl_crl_dir", "deleted with the old release")
+    db2.run(f"rm {db2.etc}/conf.d/site.conf")
     with db2.nearly_full_disk(200):
         check_refused("db2", "MB free")
     db1.sql("CREATE TABLE obstacle (kind regproc)", "app")
@@ -182,11 +195,22 @@ def test_return_to_the_kept_standby_costs_the_later_commits(lab):
     assert "DISCARDS every commit since" in site.cli("upgrade --revert </dev/null", expect=REFUSED)
 
     began = now()
+    site.cli("config set io_workers=4")  # PostgreSQL 16 does not know it.
+    pooled = site.client()
+    discarded = pooled.wait_write().id
     db1.run(*blocks("major-upgrade.md", "Go back"), typed="y\n")
+    assert "main: accepting writes" in site.cli("status")
+    pooled.wait_write()
+    site.forget_clients()
+    assert not pooled.failures()
+    site.cli("config unset io_workers")
     assert site.use("16") is db3
     for machine in site.hosts:
-        assert {id for id, in machine.sql("SELECT id FROM ledger", "app")} == moment.ids
-    assert db2.path(f"/var/lib/postgresql/{NEWEST}/main/PG_VERSION").exists()
+        assert read_ledger(machine) - {each.id for each in pooled.operations() if each.id > discarded} == moment.ids
+    db2.run("cd /; " + blocks("reference/major-upgrade.md", "After a return")[0])
+    programs = f"{AS_POSTGRES} /usr/lib/postgresql/{NEWEST}/bin"
+    assert str(discarded) in db2.run(f"{programs}/psql -XAt -h /tmp -p 5439 app -c 'SELECT id FROM ledger'").split()
+    db2.run(f"{programs}/pg_ctl stop -D /etc/postgresql/{NEWEST}/main")
     site.check_data()
     site.check_routes()
     site.wait_backup_after(began)

@@ -1,5 +1,6 @@
 """Whatever dies during `pgregent upgrade`, the cluster ends on one release, with every acknowledged commit."""
 import pytest
+import yaml
 
 from lab.backups import WORKER, kill
 from lab.installation import NEWEST
@@ -94,7 +95,7 @@ def test_files_that_the_new_release_has_changed_are_not_used_again(lab):
     db1, db2, db3 = site.machines
     command = stop_at(site, db2, "pgregent-agent", "started")
     for machine in (db1, db2):  # As a vacuum would.
-        machine.run(f"touch $(find {machine.data}/base -links 2 -size +0 | head -1)")
+        machine.run(f"touch $(find {machine.data}/base -type f -links 2 -size +0 | head -1)")
     kill(db2, "pgregent-agent", WORKER)
     assert check_undone(site, command) is db3
 
@@ -103,10 +104,34 @@ def test_without_a_way_back_it_goes_on(lab):
     site = prepare(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines
     command = stop_at(site, db2, "pgregent-agent", "link")
-    db1.run(f"touch $(find {db1.data}/base -links 2 -size +0 | head -1)")
+    db1.run(f"touch $(find {db1.data}/base -type f -links 2 -size +0 | head -1)")
     kill(db2, "pgregent-agent", WORKER)
     assert f"runs PostgreSQL {NEWEST}" in command.communicate()[0]
     site.adopt_upgrade()
     site.finish()
     site.check_data()
     assert site.verdict().sound
+
+
+def test_delayed_standby_does_not_prevent_the_next_attempt(lab):
+    site = prepare(lab)
+    db1, _, db3 = site.machines
+    spec = yaml.safe_load(site.cli("spec main"))
+    spec["nodes"][2].update(sync=False, promote="never")
+    db1.run("cat >/tmp/main.yaml; pgregent apply -f /tmp/main.yaml --wait", typed=yaml.safe_dump(spec))
+    site.arm(db1, "pgregent-agent", "upgrade.converted")
+    db1.run("systemctl restart pgregent-agent")
+    site.arm(db1, "pgregent-agent", None)
+    db3.sql("ALTER SYSTEM SET recovery_min_apply_delay = '1h'")
+    db3.sql("SELECT pg_reload_conf()")
+    site.wait_status(lambda status: status["nodes"][2]["delayed"] and status["nodes"][0]["agent"]["reachable"],
+                     "db3 is delayed")
+    command = db3.start(f"pgregent upgrade --to {NEWEST}")
+    site.wait_stopped(db1, "converted")
+
+    site.cli("upgrade --cancel")
+    assert "cancelled" in command.communicate()[0]
+    assert not site.status()["nodes"][2]["streaming"]
+    assert "cloned afterwards: db3" in site.cli(f"upgrade --to {NEWEST}")
+    site.wait_status(lambda status: status["nodes"][2]["streaming"], "db3 is cloned")
+    assert not site._writers[0].failures()
