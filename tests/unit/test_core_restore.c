@@ -335,7 +335,7 @@ static void test_r17_an_upgrade_loses_nothing_and_leaves_the_drained_standby_alo
                                .node = "pg1",
                                .flag = true,
                                .committed_epoch = record->committed_epoch,
-                               .restored_identifier = FOREIGN_IDENTIFIER,
+                               .restored_identifier = IDENTIFIER,
                                .upgrades = true});
     pass(w, 2000); /* Less than a restore waits before it clones a listed standby. */
     assert_int_equal(record->recovery.step, STEP_CLOSED);

@@ -10,10 +10,12 @@
 #include "controller/reconcilers/restart/shutdown_state.h"
 #include "controller/reconcilers/runner/conflicts.h"
 #include "controller/reconcilers/settings/memo.h"
+#include "controller/reconcilers/upgrade/internal.h"
 
 #define OF(name) (1U << INTENT_##name)
 #define SETTINGS (OF(CHANGE_SETTINGS) | OF(REPLACE_ROLLBACK))
 #define FORMAT_4 (OF(SET_UP_BACKUPS) | OF(RESTORE_BESIDE) | OF(RESTORE))
+#define RELEASES (OF(UPGRADE) | OF(REVERT))
 
 static struct core core;
 static json_t *memos;
@@ -74,11 +76,11 @@ static int tear_down(void **state)
 
 static void test_an_unfinished_upgrade(void **state)
 {
-    const unsigned after_3 = FORMAT_4 | OF(USE_FORMAT_5);
+    const unsigned after_3 = FORMAT_4 | OF(USE_FORMAT_5) | OF(UPGRADE);
     (void)state;
     expect(NULL, 0);
     core.format = 4;
-    expect_only("upgrade_incomplete", OF(USE_FORMAT_5));
+    expect_only("upgrade_incomplete", OF(USE_FORMAT_5) | OF(UPGRADE));
     core.format = 3;
     expect_only("upgrade_incomplete", after_3);
     core.format = 2;
@@ -89,8 +91,8 @@ static void test_an_unfinished_upgrade(void **state)
 
 static void test_a_cluster_that_is_not_managed(void **state)
 {
-    const unsigned barred =
-        OF(RESTART) | OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(CHECK_SETTINGS) | SETTINGS | FORMAT_4;
+    const unsigned barred = OF(RESTART) | OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(CHECK_SETTINGS) |
+                            SETTINGS | FORMAT_4 | OF(UPGRADE);
     (void)state;
     core.record.released = true;
     expect_only("not_adopted", barred);
@@ -102,13 +104,13 @@ static void test_a_paused_cluster_can_be_stopped_and_started(void **state)
 {
     (void)state;
     core.record.paused = true;
-    expect_only("cluster_paused",
-                OF(RESTART) | OF(RESTART_NODE) | SETTINGS | OF(AWAIT_RETURN) | OF(SET_UP_BACKUPS));
+    expect_only("cluster_paused", OF(RESTART) | OF(RESTART_NODE) | SETTINGS | OF(AWAIT_RETURN) |
+                                      OF(SET_UP_BACKUPS) | OF(UPGRADE));
 }
 
 static void test_a_failover_bars_less_once_it_has_committed(void **state)
 {
-    const unsigned until_closed = OF(RESTART) | OF(RESTART_NODE) | OF(AWAIT_RETURN);
+    const unsigned until_closed = OF(RESTART) | OF(RESTART_NODE) | OF(AWAIT_RETURN) | OF(UPGRADE);
     (void)state;
     core.record.recovery.step = STEP_BEGUN;
     expect_only("recovery_running",
@@ -124,9 +126,9 @@ static void test_a_rolling_restart(void **state)
     (void)state;
     core.record.restart.phase = RESTART_STOPPING;
     expect_only("restart_running",
-                OF(RESTART) | OF(STOP) | OF(START) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE));
+                OF(RESTART) | OF(STOP) | OF(START) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE) | RELEASES);
     core.record.recovery.step = STEP_BEGUN; /* That of the primary. */
-    expect("restart_running", OF(RESTART) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE));
+    expect("restart_running", OF(RESTART) | SETTINGS | OF(AWAIT_RETURN) | OF(RESTORE) | RELEASES);
     expect("recovery_running", OF(RESTART_NODE) | OF(STOP) | OF(START) | OF(SET_UP_BACKUPS) | OF(BACKUP));
 }
 
@@ -137,7 +139,7 @@ static void test_a_stop_keeps_its_pause_until_it_ends_or_fails(void **state)
     for (enum shutdown_phase phase = 0; phase < SHUTDOWN_PHASE_NR; phase++) {
         shutdown_state_save(&job, &(struct shutdown_state){.phase = phase, .serial = 1});
         expect_only("shutdown_running",
-                    phase == SHUTDOWN_STOPPING ? OF(PAUSE) | OF(BACKUP) | OF(RESTORE) : 0);
+                    phase == SHUTDOWN_STOPPING ? OF(PAUSE) | OF(BACKUP) | OF(RESTORE) | RELEASES : 0);
     }
     shutdown_state_save(&job,
                         &(struct shutdown_state){.phase = SHUTDOWN_STOPPING, .failure = "db1 did not stop"});
@@ -158,7 +160,7 @@ static void test_settings_on_trial_unless_they_wait_for_a_restart(void **state)
         const bool is_at_work =
             next == VERSION_TRYING || next == VERSION_RESTARTING || next == VERSION_ROLLING_BACK;
         assert_int_equal(json_object_set_new(memos, SETTINGS_MEMO, memo), 0);
-        expect_only("request_running", is_at_work ? OF(CHANGE_SETTINGS) | OF(RESTORE) : 0);
+        expect_only("request_running", is_at_work ? OF(CHANGE_SETTINGS) | OF(RESTORE) | RELEASES : 0);
     }
     json_decref(trying);
     json_decref(declaration);
@@ -176,7 +178,7 @@ static void expect_of_restore(enum restore_step step, bool is_beside, unsigned i
 static void test_a_restore_bars_more_once_it_replaces_the_data(void **state)
 {
     const unsigned from_start = OF(RESTART) | OF(ROTATE_PASSWORDS) | OF(AWAIT_RETURN) | OF(SWITCHOVER) |
-                                OF(SET_UP_BACKUPS) | OF(BACKUP);
+                                OF(SET_UP_BACKUPS) | OF(BACKUP) | OF(UPGRADE);
     const unsigned replacing = from_start | OF(STOP) | OF(START) | OF(CHANGE_SETTINGS);
     (void)state;
     expect_of_restore(RESTORING_COPYING, false, from_start);
@@ -194,6 +196,23 @@ static void test_a_copy_beside_the_cluster_bars_nothing(void **state)
     (void)state;
     expect_of_restore(RESTORING_COPYING, true, 0);
     expect_of_restore(RESTORING_READY, true, 0);
+}
+
+static void test_a_major_upgrade_bars_less_once_it_has_run(void **state)
+{
+    const unsigned two_releases = OF(ROTATE_PASSWORDS) | OF(RESTORE) | OF(UPGRADE) | OF(FORGET);
+    const unsigned running = two_releases | OF(RESTART) | OF(STOP) | OF(START) | OF(CHANGE_SETTINGS) |
+                             OF(AWAIT_RETURN) | OF(SET_UP_BACKUPS) | OF(DISTURB_UPGRADE);
+    struct job job = {.host = &host, .core = &core};
+    (void)state;
+    for (enum upgrade_step step = UPGRADE_CHECKING; step <= UPGRADE_FAILED; step++) {
+        upgrade_save(&job, (struct upgrade_state){.step = step}, step);
+        if (step < UPGRADE_UPGRADED) {
+            expect_only("major_upgrade_running", running | (step >= UPGRADE_CONVERTING ? OF(BACKUP) : 0));
+        } else {
+            expect_only("major_upgrade_unfinished", step <= UPGRADE_REVERTED ? two_releases : 0);
+        }
+    }
 }
 
 static void test_a_scheduled_switchover(void **state)
@@ -232,6 +251,7 @@ int main(void)
         TEST(test_settings_on_trial_unless_they_wait_for_a_restart),
         TEST(test_a_restore_bars_more_once_it_replaces_the_data),
         TEST(test_a_copy_beside_the_cluster_bars_nothing),
+        TEST(test_a_major_upgrade_bars_less_once_it_has_run),
         TEST(test_a_scheduled_switchover),
         TEST(test_a_repair_that_keeps_failing_does_not_bar_a_stop),
     };
