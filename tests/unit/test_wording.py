@@ -19,10 +19,10 @@ NOT_OURS = {
         "the database system is", "does not exist", "file ", "pg_hba", "pg_hba.conf", "authentication failed",
         "is a lower setting than on the ", " is a lower setting", "postgres ", "base",
         "prepared transactions", "lock file", "could not write", "listening on",
-        "contains errors", "could not load ", "certificate file", "private key", "group names", "DH parameters",
-        "SSL protocol", "SSL certificate", "SSL error", "ssl_",
+        "contains errors", "could not load", "could not load ", "certificate file", "private key", "group names",
+        "DH parameters", "SSL protocol", "SSL certificate", "SSL error", "ssl_",
         "command line", "configuration file", "environment variable", "io worker",
-        "too many c", "out of shared memory", "global", "no recovery target", "symbolic link"],
+        "too many c", "out of shared memory", "global", "no recovery target", "symbolic link", "pg_tblspc"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
                   "in archive recovery", "is not a directory", "diverged at WAL location ", "out of memory"],
     "libpq": [
