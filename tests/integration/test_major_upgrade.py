@@ -2,13 +2,14 @@
 import json
 
 import pytest
+import yaml
 
 from lab import postgres
 from lab.backups import AS_POSTGRES, REFUSED, now, read_ledger
 from lab.guides import blocks
-from lab.installation import NEWEST
-from lab.machines import MachineWithDisk
-from lab.upgrades import Upgradable
+from lab.installation import NEWEST, TOKEN
+from lab.machines import Machine, MachineWithDisk
+from lab.upgrades import CONTENTS, Upgradable
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.needs("postgres-16")]
@@ -267,3 +268,57 @@ def test_backup_from_before_the_upgrade_is_restored_as_the_reference_says(lab):
     query = f"{AS_POSTGRES} /usr/lib/postgresql/16/bin/psql -XAt -h /tmp -p 5439 app -c"
     wait_for(lambda: db1.run(f"{query} 'SELECT pg_is_in_recovery()'", expect=None).strip() == "f", "the copy is open")
     assert set(map(int, db1.run(f"{query} 'SELECT id FROM ledger'").split())) == moment.ids
+
+
+@pytest.mark.on_request
+@pytest.mark.needs("postgres-17.5")
+def test_cascading_standby_and_subscription_go_on(lab, monkeypatch):
+    monkeypatch.setitem(postgres.MINORS, "17", "17.5")
+    site = Upgradable(lab, "17", hosts={"db1": "", "db2": "", "db3": "", "db4": ""})
+    db1, _, db3, db4 = site.machines
+    site.fill()
+    site.cli("config set wal_level=logical --restart")
+    site.make_primary(db1)
+    spec = yaml.safe_load(site.cli("spec main"))
+    spec["nodes"][3].update(sync=False, promote="never", replicate_from="db3")
+    db1.run("cat >/tmp/main.yaml; pgregent apply -f /tmp/main.yaml --wait", typed=yaml.safe_dump(spec))
+    db1.sql("CREATE DATABASE copy")
+    for database in ("app", "copy"):
+        db1.sql("CREATE TABLE events (id int PRIMARY KEY)", database)
+    db1.sql("CREATE PUBLICATION events FOR TABLE events", "app")
+    db1.sql("SELECT pg_create_logical_replication_slot('events', 'pgoutput')", "app")
+    db1.sql("CREATE SUBSCRIPTION events CONNECTION 'host=/run/postgresql dbname=app' PUBLICATION events "
+            "WITH (create_slot = false)", "copy")
+
+    def check_streams(number):
+        db1.sql(f"INSERT INTO events VALUES ({number})", "app")
+        wait_for(lambda: db4.value("SELECT count(*) FROM events", "copy") == number, "db4 has the copy", every=0.2)
+        wait_for(lambda: db4.sql("SELECT sender_host FROM pg_stat_wal_receiver") == [(db3.address,)],
+                 "db4 streams from db3", every=0.2)
+
+    check_streams(1)
+    before, pooled = inode(db4), site.client()
+    site.cli(UPGRADE)
+    assert site.wait_end("upgraded")["roles"]["db2"] == "kept"
+    site.finish()
+    check_streams(2)
+    site.check_data()
+    assert inode(db4) == before and not pooled.failures() and site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_host_joins_while_a_standby_is_kept(lab):
+    site = Upgradable(lab, "16")
+    site.fill()
+    site.client()
+    site.upgrade()
+    db4 = Machine(lab, "db4", "10.0.0.14", NEWEST)
+    db4.install()
+    db4.run("install -d -o postgres -g postgres -m 700 /srv/slow")
+    db4.run("pgregent join --yes", typed=TOKEN.search(site.cli("invite"))[1])
+    site.cli("upgrade --finish")
+    site.wait_end("finished")
+    site.cli("switchover main --to db4 --yes --wait")
+    site.cli("status --wait")
+    assert [node["name"] for node in site.status()["nodes"] if node["streaming"]] == ["db1", "db2", "db3"]
+    assert db4.value(CONTENTS, "app") == site.contents
