@@ -4,6 +4,7 @@ pg1 is the primary at first. pg4 joins later, and streams from pg3.
 """
 import contextlib
 import json
+import os
 import shutil
 import ssl
 import subprocess
@@ -215,7 +216,9 @@ def test_node_client_keeps_its_reads_and_follows_the_primary(service):
         pytest.skip("needs Node.js and npm")
     place = postgres.CACHE / NODE_CLIENT
     if not (place / "node_modules/postgres").exists():
-        subprocess.run(["npm", "install", "--prefix", place, "--ignore-scripts", "--no-audit", NODE_CLIENT], check=True)
+        # Node.js has its own list of CAs, which lacks that of a site's proxy.
+        subprocess.run(["npm", "install", "--prefix", place, "--ignore-scripts", "--no-audit", NODE_CLIENT], check=True,
+                       env={"NODE_EXTRA_CA_CERTS": "/etc/ssl/certs/ca-certificates.crt", **os.environ})
     old = service.primary
     standbys = set(service.nodes) - {old.name}
     service.wait_routes(*standbys)
