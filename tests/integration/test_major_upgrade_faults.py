@@ -1,8 +1,11 @@
 """Whatever dies during `pgregent upgrade`, the cluster ends on one release, with every acknowledged commit."""
+import os
+import signal
+
 import pytest
 import yaml
 
-from lab.backups import WORKER, kill
+from lab.backups import WORKER, find_processes, kill, read_ledger
 from lab.installation import NEWEST
 from lab.upgrades import Upgradable
 
@@ -21,7 +24,7 @@ def prepare(lab, **options):
     return site
 
 
-def stop_at(site, machine, unit, point):
+def stop_at(site, machine, unit, point, options=f"--to {NEWEST}"):
     """Begins an upgrade, and returns when that daemon or its worker has stopped at the failpoint."""
     site.arm(machine, unit, f"upgrade.{point}")
     machine.run(f"systemctl restart {unit}")
@@ -31,7 +34,7 @@ def stop_at(site, machine, unit, point):
         site.cli(f"controller transfer {machine.name}")
         site.wait_status(lambda status: status["leader"] == machine.name, f"{machine.name} leads")
     site.wait_status(lambda status: all(node["agent"]["reachable"] for node in status["nodes"]), "the agents answer")
-    command = site.others(machine)[0].start(f"pgregent upgrade --to {NEWEST}")
+    command = site.others(machine)[0].start(f"pgregent upgrade {options}")
     site.wait_stopped(machine, point)
     return command
 
@@ -66,6 +69,38 @@ def test_leader_is_killed_at_each_step(lab):
     site.finish()
     site.check_data()
     assert site.verdict().sound
+
+
+def test_leader_that_was_frozen_does_not_go_on(lab):
+    site = prepare(lab)
+    db1, db2, _ = site.machines
+    for point in ("stage4", "stage5", "promoting"):  # Before the stop, pg_upgrade and the entry.
+        command = stop_at(site, db2, "pgregentd", point)
+        assert f"stays on PostgreSQL {OLD}" in command.communicate()[0], point
+        started = db1.value("SELECT pg_postmaster_start_time()::text")
+        os.kill(*find_processes(db2, "pgregentd"), signal.SIGCONT)
+        site.wait_end("failed")
+        assert site.use(OLD) is db1 and db1.value("SELECT pg_postmaster_start_time()::text") == started, point
+        site.check_tidy()
+    site.check_data()
+    assert not site.history() and site.verdict().sound
+
+
+@pytest.mark.parametrize("point", ["revert1", "revert3"])  # The kept standby runs; the primary has stopped too.
+def test_next_leader_completes_a_return(lab, point):
+    site = prepare(lab)
+    _, db2, db3 = site.machines
+    moment = site.take_moment()
+    site.upgrade()
+    site.write()
+    command = stop_at(site, db2, "pgregentd", point, "--revert --yes")
+    kill(db2, "pgregentd")
+    assert f"has returned to PostgreSQL {OLD}" in command.communicate()[0]
+    assert site.use(OLD) is db3
+    assert [read_ledger(machine) for machine in site.hosts] == [moment.ids] * 3
+    site.check_routes()
+    site.finish(OLD)
+    site.check_data()
 
 
 @pytest.mark.parametrize("name, points", [
