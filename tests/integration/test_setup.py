@@ -55,6 +55,8 @@ STANDBY = """
 systemctl stop {unit}
 rm -r {data}
 echo 'max_connections = 120' >>{etc}/postgresql.conf
+echo 'host replication shipper 10.0.0.0/24 scram-sha-256' >>{etc}/pg_hba.conf
+echo 'host all banned 0.0.0.0/0 reject' >>{etc}/pg_hba.conf
 cd /
 runuser -u postgres -- pg_basebackup -d 'host=10.0.0.11 user=shipper password=secret application_name=old_name' \
     -D {data} -R -C -S old_slot -c fast --no-sync
@@ -176,7 +178,8 @@ def join_by_bundle(db1, db3, token):
     kill_at(db3, CLONE_POINTS, "pgregent join db3.json --replace-data")
     db3.run(SLOW_CONTROLLER)
     kill_at(db3, ["spec.read", "node"], "pgregent join")
-    assert "can fail over now: yes" in db3.run("pgregent join --yes")
+    output = db3.run("pgregent join --yes")
+    assert "can fail over now: yes" in output, output
     assert db3.path(f"{db3.data}.before-pgregent/{table}").stat().st_size > 0
     assert db3.value("SHOW work_mem") == "7MB" and "banned" in db3.path(f"{db3.etc}/pg_hba.conf").read_text()
 
