@@ -8,19 +8,19 @@ sys.dont_write_bytecode = True
 from c_source import ROOT  # noqa: E402
 
 sys.path.insert(0, str(ROOT / "tools"))
-import reference  # noqa: E402
+from reference_pages import Mistake, codes, metrics  # noqa: E402
 
 PROBLEMS = "| `one` | node | A. |\n| [`two`](old.md#gone) | | B. |\n| `three` | | C. |\n"
 
 
 class Reference(unittest.TestCase):
     def test_the_pages_are_up_to_date(self):
-        done = subprocess.run([reference.__file__, "--check"], capture_output=True, text=True, check=False)
+        done = subprocess.run([ROOT / "tools/reference.py", "--check"], capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def test_a_code_is_linked_only_while_a_section_names_it(self):
         page = "# A\n\n## The agent's `log`\n\nReason codes: `one`,\n`three`.\n\nSee also `two`.\n"
-        self.assertEqual(reference.link_codes(PROBLEMS, {"a.md": page}),
+        self.assertEqual(codes.link_codes(PROBLEMS, {"a.md": page}),
                          "| [`one`](a.md#the-agents-log) | node | A. |\n| `two` | | B. |\n"
                          "| [`three`](a.md#the-agents-log) | | C. |\n")
 
@@ -28,8 +28,8 @@ class Reference(unittest.TestCase):
         for page, message in [("## A\n\nReason codes: `four`.\n", "four is not a reason code"),
                               ("## A\n\nReason codes: `one`.\n\n## B\n\nReason codes: `one`.\n", "by a.md#a"),
                               ("## A\n\nText.\n\nReason codes: `one`.\n", "not the first")]:
-            with self.assertRaisesRegex(reference.Mistake, message):
-                reference.link_codes(PROBLEMS, {"a.md": page})
+            with self.assertRaisesRegex(Mistake, message):
+                codes.link_codes(PROBLEMS, {"a.md": page})
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."
@@ -39,11 +39,11 @@ static void report(void)
                  "or else 0.", json_pack("{s:s, s:s}", "slot", slot, "node", name_of(i)), 1);
     report_gauge(report, "pgregent_b", B_HELP, NULL, find(memo, "backup", 1));
 '''
-        self.assertEqual(list(reference.find_metrics(source)), [
+        self.assertEqual(list(metrics.find_metrics(source)), [
             ("a", "gauge", ["cluster", "node", "slot"], '1 after "x", or else 0.'),
             ("b", "gauge", ["cluster"], "Of b.")])
-        with self.assertRaisesRegex(reference.Mistake, "labels of pgregent_c"):
-            list(reference.find_metrics(source + 'write_help(out, "pgregent_c", "Of c.");'))
+        with self.assertRaisesRegex(Mistake, "labels of pgregent_c"):
+            list(metrics.find_metrics(source + 'write_help(out, "pgregent_c", "Of c.");'))
 
 
 if __name__ == "__main__":
