@@ -3,25 +3,35 @@
 
     tools/reference.py [--check]
 
-In metrics.md it writes the marked tables, from the C source and the alert rules. In problems.md it links each reason
-code to the section that begins with "Reason codes:" and names it. --check writes nothing, and fails if a page is out
-of date.
+It writes the marked tables from the source. Where the source has no sentence that explains a row, the last cell of the
+row is kept: edit that in the page. --check writes nothing, and fails if a page is out of date.
 """
 import argparse
 import difflib
 import pathlib
 import sys
+from typing import Callable
 
 sys.dont_write_bytecode = True
-from reference_pages import ROOT, Mistake, codes, metrics  # noqa: E402
+from reference_pages import ROOT, Mistake, codes, metrics, read_code  # noqa: E402
 
 FOLDER = ROOT / "docs/reference"
 
 
 def wanted_pages() -> dict[pathlib.Path, str]:
+    sources = read_code()
     pages = {path.name: path.read_text() for path in sorted(FOLDER.glob("*.md"))}
-    return {FOLDER / "metrics.md": metrics.update(pages["metrics.md"]),
-            FOLDER / "problems.md": codes.link_codes(pages["problems.md"], pages)}
+    updates: dict[str, Callable[[str], str]] = {
+        "metrics.md": lambda page: metrics.update(page, sources),
+        "problems.md": lambda page: codes.update(page, sources, pages),
+    }
+    wanted = {}
+    for name, update in updates.items():
+        try:
+            wanted[FOLDER / name] = update(pages[name])
+        except Mistake as mistake:
+            raise Mistake(f"{FOLDER / name}: {mistake}") from None
+    return wanted
 
 
 def main() -> int:

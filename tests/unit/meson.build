@@ -82,7 +82,6 @@ test('command_reference', find_program('../../tools/command_reference.py'),
   args: ['--check', meson.project_build_root()], depends: [pgregent, pgregentd, pgregent_agent, pgregent_vip], suite: 'unit',
   timeout: 240)
 test('layers', find_program('test_layers.py'), suite: 'unit')
-test('reason_codes', find_program('test_reason_codes.py'), suite: 'unit', timeout: 240)
 test('reference', find_program('test_reference.py'), suite: 'unit', timeout: 240)
 test('wording', find_program('test_wording.py'), suite: 'unit', timeout: 240)
 test('ansible_decide', find_program('test_ansible_decide.py'), suite: 'unit')

@@ -10,7 +10,13 @@ from c_source import ROOT  # noqa: E402
 sys.path.insert(0, str(ROOT / "tools"))
 from reference_pages import Mistake, codes, metrics  # noqa: E402
 
-PROBLEMS = "| `one` | node | A. |\n| [`two`](old.md#gone) | | B. |\n| `three` | | C. |\n"
+
+def marked(name, *rows):
+    return "\n".join([f"<!-- tools/reference.py: {name} -->", "", *rows, "", "<!-- end -->", ""])
+
+
+CODES = {"a.c": 'PROBLEM("one"); PROBLEM("two"); PROBLEM("three");'}
+PROBLEMS = marked("codes", "| [`two`](old.md#gone), `gone` | B. |", "| `one` | A. |", "| `three` | A. |")
 
 
 class Reference(unittest.TestCase):
@@ -18,18 +24,32 @@ class Reference(unittest.TestCase):
         done = subprocess.run([ROOT / "tools/reference.py", "--check"], capture_output=True, text=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
-    def test_a_code_is_linked_only_while_a_section_names_it(self):
+    def test_codes_come_from_the_source_and_keep_their_sentences(self):
         page = "# A\n\n## The agent's `log`\n\nReason codes: `one`,\n`three`.\n\nSee also `two`.\n"
-        self.assertEqual(codes.link_codes(PROBLEMS, {"a.md": page}),
-                         "| [`one`](a.md#the-agents-log) | node | A. |\n| `two` | | B. |\n"
-                         "| [`three`](a.md#the-agents-log) | | C. |\n")
+        self.assertEqual(codes.update(PROBLEMS, CODES, {"a.md": page}), marked(
+            "codes", "| code | meaning |", "|---|---|",
+            "| [`one`](a.md#the-agents-log), [`three`](a.md#the-agents-log) | A. |", "| `two` | B. |"))
+
+    def test_each_name_needs_one_sentence(self):
+        for page, message in [(PROBLEMS.replace("`one`", "`other`"), r"add these rows.*\n\| `one` \|"),
+                              (PROBLEMS.replace("B.", ""), r"add these rows.*\n\| `two` \|"),
+                              (PROBLEMS.replace("`gone`", "`one`"), "one has two rows")]:
+            with self.assertRaisesRegex(Mistake, message):
+                codes.update(page, CODES, {})
+
+    def test_each_way_to_give_a_code_is_read(self):
+        source = """#define REASON_A "a"
+                    #define OTHER "other"
+                    f(PROBLEM("b", "subject"), PROBLEM(.code = is(x, "word") ? "c" : "d", .message = "message"));
+                    log_warning("event", "reason_code=e node=%s", node);"""
+        self.assertEqual(codes.find_codes(source), {"a", "b", "c", "d", "e"})
 
     def test_a_wrong_claim_is_refused(self):
         for page, message in [("## A\n\nReason codes: `four`.\n", "four is not a reason code"),
                               ("## A\n\nReason codes: `one`.\n\n## B\n\nReason codes: `one`.\n", "by a.md#a"),
                               ("## A\n\nText.\n\nReason codes: `one`.\n", "not the first")]:
             with self.assertRaisesRegex(Mistake, message):
-                codes.link_codes(PROBLEMS, {"a.md": page})
+                codes.update(PROBLEMS, CODES, {"a.md": page})
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."

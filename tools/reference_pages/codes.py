@@ -1,15 +1,24 @@
 """problems.md: the reason codes, each linked to the section that begins with "Reason codes:" and names it."""
 import re
+from typing import Collection
 
 from . import Mistake
+from .markdown import fill_tables, sentences, shared_rows, table
 
-CODE_CELL = re.compile(r"^\| \[?`(\w+)`(?:\]\(\S+\))? \|", re.MULTILINE)
+CODE = "[a-z][a-z0-9_]*"
+EXPRESSION = r"(?:\([^()]*\)|[^,;()#])*"
 CLAIM = re.compile(r"^(?:#+ (.*)\n+)?Reason codes?:\s+([^.]*)", re.MULTILINE)
 
 
-def link_codes(problems: str, pages: dict[str, str]) -> str:
-    """@pages: the text of each, by its file name."""
-    known, mistakes = set(CODE_CELL.findall(problems)), []
+def find_codes(source: str) -> set[str]:
+    """Those that are defined, assigned to a member or variable, given first to PROBLEM(), or logged."""
+    values = re.findall(rf"(?:#define REASON_\w+|\b(?:reason_)?code =|\bPROBLEM\((?!\s*\.))({EXPRESSION})", source)
+    given = [name for value in values for name in re.findall(f'"({CODE})"', re.sub(r"\([^()]*\)", "", value))]
+    return {*given, *re.findall(f"reason_code=({CODE})", source)}
+
+
+def find_links(known: Collection[str], pages: dict[str, str]) -> dict[str, str]:
+    mistakes = []
     links: dict[str, str] = {}
     for name, text in pages.items():
         for heading, codes in CLAIM.findall(text):
@@ -23,5 +32,13 @@ def link_codes(problems: str, pages: dict[str, str]) -> str:
                     mistakes.append(f"{link}: {code} is already explained by {links[code]}")
     if mistakes:
         raise Mistake("\n".join(mistakes))
-    cells = {code: f"[`{code}`]({links[code]})" if code in links else f"`{code}`" for code in known}
-    return CODE_CELL.sub(lambda cell: f"| {cells[cell[1]]} |", problems)
+    return links
+
+
+def update(page: str, sources: dict[str, str], pages: dict[str, str]) -> str:
+    """@pages: the text of each, by its file name."""
+    codes = sorted({code for source in sources.values() for code in find_codes(source)})
+    meanings, links = sentences(page, codes), find_links(codes, pages)
+    rows = shared_rows((f"[`{code}`]({links[code]})" if code in links else f"`{code}`", meanings[code])
+                       for code in codes)
+    return fill_tables(page, {"codes": table(("code", "meaning"), rows)})

@@ -65,6 +65,6 @@ def alert_table(rules: str) -> str:
          value(rule, "summary") + ".", value(rule, "description")) for rule in rules.split("- alert: ")[1:]])
 
 
-def update(page: str) -> str:
-    tables = metric_tables(path.read_text() for path in sorted((ROOT / "controller").rglob("*.c")))
+def update(page: str, sources: dict[str, str]) -> str:
+    tables = metric_tables(text for path, text in sources.items() if re.fullmatch(r"controller/.*\.c", path))
     return fill_tables(page, {**tables, "alerts": alert_table((ROOT / "monitoring/alerts.yaml").read_text())})
