@@ -13,7 +13,7 @@ import sys
 from typing import Callable
 
 sys.dont_write_bytecode = True
-from reference_pages import ROOT, Mistake, codes, metrics, read_code  # noqa: E402
+from reference_pages import ROOT, Mistake, codes, events, metrics, read_code  # noqa: E402
 
 FOLDER = ROOT / "docs/reference"
 
@@ -22,6 +22,7 @@ def wanted_pages() -> dict[pathlib.Path, str]:
     sources = read_code()
     pages = {path.name: path.read_text() for path in sorted(FOLDER.glob("*.md"))}
     updates: dict[str, Callable[[str], str]] = {
+        "logs.md": lambda page: events.update(page, sources),
         "metrics.md": lambda page: metrics.update(page, sources),
         "problems.md": lambda page: codes.update(page, sources, pages),
     }

@@ -1,5 +1,4 @@
-"""What the documentation tells people to type, look for and follow exists. Its reference tables have a test of their own
-in tests/unit/test_documentation.c."""
+"""What the documentation tells people to type and follow exists. tools/reference.py writes its reference tables."""
 import os
 import pathlib
 import re
@@ -88,30 +87,10 @@ def test_pages_that_the_code_mentions_exist():
     assert [page for page in sorted(mentioned) if not (ROOT / page).exists()] == []
 
 
-def sources():
-    """All of the programs' C code, with the texts in it as they are printed: joined, and … for what is filled in."""
-    code = "\n".join(path.read_text() for folder in FOLDERS for path in sorted((ROOT / folder).rglob("*.c")))
-    code = re.sub(r'" *PRI\w+ *"', "u", re.sub(r'"\s*\n\s*"', "", code))
-    return re.sub(r"%[-.*\d]*(?:ll|z)?[a-z]", "…", code)
-
-
 def test_every_page_is_listed_in_a_readme():
     linked = {(page.parent / target).resolve() for page in PAGES if page.name == "README.md" and "hooks" not in page.parts
               for target, _ in LINK.findall(page.read_text())}
     assert [page.name for page in PAGES[1:] if page not in linked] == []
-
-
-def test_every_warning_of_the_log_is_documented():
-    code = sources()
-    section = (ROOT / "docs/reference/logs.md").read_text()
-    cells = re.findall(r"^(?:\| (?:info|debug) )?\| (`.*?`) \|", section, re.MULTILINE)
-    documented = {name for cell in cells for name in re.findall(r"`([a-z_]+(?:\.[a-z_]+)?)`", cell)}
-    warning = r'(?:log_(?:warning|error)\(|LOG_LEVEL_(?:WARNING|ERROR),)\s*"([a-z_.]+)"'
-    warnings = set(re.findall(warning, code)) - {"failpoint"}  # In test builds only.
-    steps = {f"{kind}.{step}" for step in re.findall(r'STEP_EVENT\([^,]+, "(\w+)"\)', code)
-             for kind in ("failover", "switchover")}
-    assert warnings and sorted(warnings - documented) == []
-    assert [word for word in sorted(documented - steps) if f'"{word}"' not in code] == []
 
 
 @pytest.mark.parametrize(("words", "allowed"), [

@@ -8,7 +8,7 @@ sys.dont_write_bytecode = True
 from c_source import ROOT  # noqa: E402
 
 sys.path.insert(0, str(ROOT / "tools"))
-from reference_pages import Mistake, codes, metrics  # noqa: E402
+from reference_pages import Mistake, codes, events, metrics  # noqa: E402
 
 
 def marked(name, *rows):
@@ -50,6 +50,19 @@ class Reference(unittest.TestCase):
                               ("## A\n\nText.\n\nReason codes: `one`.\n", "not the first")]:
             with self.assertRaisesRegex(Mistake, message):
                 codes.update(PROBLEMS, CODES, {"a.md": page})
+
+    def test_events_are_listed_by_program_and_highest_level(self):
+        page = marked("controller warning", "| `failover.x`, `switchover.x`, `both`, `a`, `b`, `gone` | X. |")
+        page = events.update(page + marked("agent info"), {
+            "controller/service/daemon/story.c": """
+                tell(core, is(a, b) ? LOG_LEVEL_INFO : LOG_LEVEL_WARNING, STEP_EVENT(recovery, "x"), node, "text");
+                log_debug("both", "text");""",
+            "agent/a.c": ' log_warning("both", "text"); log_info(\n is_a ? "a" : "b", "text"); warn(x, "other");'})
+        self.assertEqual(page, marked("controller warning", "| warning | meaning |", "|---|---|",
+                                      "| `both`, `failover.x`, `switchover.x` | X. |")
+                         + marked("agent info", "| info | meaning |", "|---|---|", "| `a`, `b` | X. |"))
+        with self.assertRaisesRegex(Mistake, "agent/a.c logs the event name"):
+            events.update(page, {"agent/a.c": ' log_info(name, "text");'})
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."
