@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """Brings the generated parts of docs/reference/ up to date.
 
-    tools/reference.py [--check]
+    tools/reference.py [--check] [BUILD]
 
 It writes the marked tables from the source. Where the source has no sentence that explains a row, the last cell of the
 row is kept: edit that in the page. --check writes nothing, and fails if a page is out of date.
+
+BUILD is a build directory with an up-to-date tests/unit/reference_facts. Without it, that is compiled in build/.
 """
 import argparse
 import difflib
@@ -13,15 +15,16 @@ import sys
 from typing import Callable
 
 sys.dont_write_bytecode = True
-from reference_pages import ROOT, Mistake, codes, events, metrics, read_code  # noqa: E402
+from reference_pages import ROOT, Mistake, codes, events, facts, keys, metrics, read_code  # noqa: E402
 
 FOLDER = ROOT / "docs/reference"
 
 
-def wanted_pages() -> dict[pathlib.Path, str]:
+def wanted_pages(compiled: facts.Facts) -> dict[pathlib.Path, str]:
     sources = read_code()
     pages = {path.name: path.read_text() for path in sorted(FOLDER.glob("*.md"))}
     updates: dict[str, Callable[[str], str]] = {
+        "configuration.md": lambda page: keys.update(page, compiled),
         "logs.md": lambda page: events.update(page, sources),
         "metrics.md": lambda page: metrics.update(page, sources),
         "problems.md": lambda page: codes.update(page, sources, pages),
@@ -38,10 +41,11 @@ def wanted_pages() -> dict[pathlib.Path, str]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--check", action="store_true")
-    is_check, status = parser.parse_args().check, 0
-    for path, wanted in wanted_pages().items():
+    parser.add_argument("build", type=pathlib.Path, nargs="?")
+    arguments, status = parser.parse_args(), 0
+    for path, wanted in wanted_pages(facts.read(arguments.build)).items():
         changes = list(difflib.unified_diff(path.read_text().splitlines(), wanted.splitlines(), n=0, lineterm=""))
-        if not is_check:
+        if not arguments.check:
             path.write_text(wanted)
         elif changes:
             print(*changes, f"{path} is out of date. Run: tools/reference.py", sep="\n")

@@ -82,7 +82,9 @@ test('command_reference', find_program('../../tools/command_reference.py'),
   args: ['--check', meson.project_build_root()], depends: [pgregent, pgregentd, pgregent_agent, pgregent_vip], suite: 'unit',
   timeout: 240)
 test('layers', find_program('test_layers.py'), suite: 'unit')
-test('reference', find_program('test_reference.py'), suite: 'unit', timeout: 240)
+test('reference', find_program('../../tools/reference.py'), args: ['--check', meson.project_build_root()],
+  depends: executable('reference_facts', 'reference_facts.c', dependencies: api_dep), suite: 'unit', timeout: 240)
+test('reference_pages', find_program('test_reference.py'), suite: 'unit', timeout: 240)
 test('wording', find_program('test_wording.py'), suite: 'unit', timeout: 240)
 test('ansible_decide', find_program('test_ansible_decide.py'), suite: 'unit')
 test('rule', executable('test_rule', 'test_rule.c', dependencies: [core_dep, cmocka]), suite: 'unit')

@@ -57,58 +57,6 @@ static void close_page(struct page *page)
     assert_int_equal(n, page->n_rows);
 }
 
-/* --- docs/reference/configuration.md: | `raft.heartbeat` | 50ms | a duration from 10ms to 10s | … */
-
-static void describe_type(const struct value_type *type, char *ret_text)
-{
-    static const char *const kinds[] = {
-        [VALUE_TEXT] = "text",          [VALUE_NAME] = "a name", [VALUE_HOST] = "a host",
-        [VALUE_ADDRESS] = "host:port",  [VALUE_PATH] = "a path", [VALUE_SIZE] = "a size",
-        [VALUE_DURATION] = "a duration"};
-    bool is_limited = type->kind == VALUE_DURATION && type->most != 0;
-    if (type->kind < sizeof kinds / sizeof kinds[0] && kinds[type->kind] != NULL && !is_limited) {
-        (void)snprintf(ret_text, VALUE_TEXT_SIZE, "%s", kinds[type->kind]);
-    } else {
-        (void)value_describe(type, ret_text, VALUE_TEXT_SIZE);
-    }
-}
-
-static void expect_keys(struct page *page, const struct key *keys, const char *prefix)
-{
-    for (const struct key *key = keys; key->name != NULL; key++) {
-        char path[160], type[VALUE_TEXT_SIZE], row[ROW_SIZE];
-        (void)snprintf(path, sizeof path, "%s%s", prefix, key->name);
-        describe_type(&key->type, type);
-        if (key->shape == KEY_LIST) {
-            (void)snprintf(type, sizeof type, "a list of up to %zu", key->elements_most);
-        } else if (key->shape == KEY_PAIRS) {
-            (void)snprintf(type, sizeof type, "up to %zu names with texts", key->elements_most);
-        } else if (key->shape == KEY_TREE) {
-            (void)snprintf(type, sizeof type, "a mapping");
-        } else if (key->shape == KEY_SET) {
-            (void)memcpy(type, "any", strlen("any")); /* In place of "one of …". */
-        }
-        if (key->shape != KEY_MAP) {
-            (void)snprintf(row, sizeof row, "\n| `%s` | %s | %s | ", path, key_default(key), type);
-            expect_row(page, row);
-        }
-        if (key->keys != NULL) {
-            (void)strcat(path, ".");
-            expect_keys(page, key->keys, path);
-        }
-    }
-}
-
-static void test_every_configuration_key_is_documented_as_it_is(void **state)
-{
-    (void)state;
-    struct page page;
-    open_page("reference/configuration.md", &page);
-    expect_keys(&page, config_keys, "");
-    expect_keys(&page, spec_keys, "");
-    close_page(&page);
-}
-
 static void test_limits_are_documented_as_they_are(void **state)
 {
     (void)state;
@@ -287,7 +235,6 @@ static void test_example_specification_could_fail_over(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_configuration_key_is_documented_as_it_is),
         cmocka_unit_test(test_limits_are_documented_as_they_are),
         cmocka_unit_test(test_every_route_is_documented_with_its_role_and_arguments),
         cmocka_unit_test(test_example_specification_could_fail_over),

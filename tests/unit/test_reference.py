@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""What tools/reference.py generates is up to date, and the tool refuses what it cannot place."""
-import subprocess
+"""tools/reference.py follows the source, and refuses what it cannot place. The test `reference` runs its --check."""
 import sys
 import unittest
 
@@ -8,7 +7,7 @@ sys.dont_write_bytecode = True
 from c_source import ROOT  # noqa: E402
 
 sys.path.insert(0, str(ROOT / "tools"))
-from reference_pages import Mistake, codes, events, metrics  # noqa: E402
+from reference_pages import Mistake, codes, events, keys, metrics  # noqa: E402
 
 
 def marked(name, *rows):
@@ -20,10 +19,6 @@ PROBLEMS = marked("codes", "| [`two`](old.md#gone), `gone` | B. |", "| `one` | A
 
 
 class Reference(unittest.TestCase):
-    def test_the_pages_are_up_to_date(self):
-        done = subprocess.run([ROOT / "tools/reference.py", "--check"], capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-
     def test_codes_come_from_the_source_and_keep_their_sentences(self):
         page = "# A\n\n## The agent's `log`\n\nReason codes: `one`,\n`three`.\n\nSee also `two`.\n"
         self.assertEqual(codes.update(PROBLEMS, CODES, {"a.md": page}), marked(
@@ -63,6 +58,11 @@ class Reference(unittest.TestCase):
                          + marked("agent info", "| info | meaning |", "|---|---|", "| `a`, `b` | X. |"))
         with self.assertRaisesRegex(Mistake, "agent/a.c logs the event name"):
             events.update(page, {"agent/a.c": ' log_info(name, "text");'})
+
+    def test_a_key_has_the_default_of_the_source_and_the_sentence_of_its_own_table(self):
+        page = marked("controller keys", "| `a` | 1s | size | One. |") + marked("cluster keys", "| `a` | Two. |")
+        page = keys.update(page, {"controller keys": [["a", "2s", "duration"]], "cluster keys": [["a", "x", "name"]]})
+        self.assertRegex(page, r"(?s)\| `a` \| 2s \| duration \| One\. \|.*\| `a` \| x \| name \| Two\. \|")
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."

@@ -1,0 +1,60 @@
+/* Prints what only the compiler knows for tools/reference.py: one fact a line, its kind first, with tabs between cells. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "controller/service/config/config.h"
+#include "controller/service/config/specification.h"
+#include "yaml/keys.h"
+
+static const char *describe_value(const struct value_type *type, char *buffer)
+{
+    static const char *const kinds[] = {
+        [VALUE_TEXT] = "text",         [VALUE_NAME] = "name",        [VALUE_HOST] = "host",
+        [VALUE_ADDRESS] = "host:port", [VALUE_PATH] = "path",        [VALUE_BOOL] = "boolean",
+        [VALUE_SIZE] = "size",         [VALUE_DURATION] = "duration"};
+    if (kinds[type->kind] != NULL && (type->kind != VALUE_DURATION || type->most == 0)) {
+        return kinds[type->kind];
+    }
+    /* A range or a list of words says enough. */
+    const char *text = value_describe(type, buffer, VALUE_TEXT_SIZE), *range = strstr(text, " from ");
+    if (range != NULL) {
+        return range + strlen(" from ");
+    }
+    return strncmp(text, "one of ", strlen("one of ")) == 0 ? text + strlen("one of ") : text;
+}
+
+static void print_key(const char *kind, const char *path, const struct key *key)
+{
+    char buffer[VALUE_TEXT_SIZE];
+    printf("%s\t%s\t%s\t", kind, path, key_default(key));
+    switch (key->shape) {
+    case KEY_SINGLE: puts(describe_value(&key->type, buffer)); break;
+    case KEY_SET: printf("any of %s\n", describe_value(&key->type, buffer)); break;
+    case KEY_LIST: printf("list of up to %zu\n", key->elements_most); break;
+    case KEY_PAIRS: printf("mapping of up to %zu\n", key->elements_most); break;
+    case KEY_MAP:
+    case KEY_TREE: puts("mapping"); break;
+    }
+}
+
+static void print_keys(const char *kind, const struct key *keys, const char *prefix)
+{
+    for (const struct key *key = keys; key->name != NULL; key++) {
+        char path[160];
+        (void)snprintf(path, sizeof path, "%s%s%s", prefix, *prefix == '\0' ? "" : ".", key->name);
+        if (key->shape != KEY_MAP) {
+            print_key(kind, path, key);
+        }
+        if (key->keys != NULL) {
+            print_keys(kind, key->keys, path);
+        }
+    }
+}
+
+int main(void)
+{
+    print_keys("controller keys", config_keys, "");
+    print_keys("cluster keys", spec_keys, "");
+    return 0;
+}
