@@ -15,15 +15,17 @@ import sys
 from typing import Callable
 
 sys.dont_write_bytecode = True
-from reference_pages import ROOT, Mistake, codes, events, facts, keys, metrics, read_code  # noqa: E402
+from reference_pages import ROOT, Mistake, codes, events, facts, keys, metrics, read_code, routes  # noqa: E402
 
 FOLDER = ROOT / "docs/reference"
+OPENAPI = ROOT / "controller/service/api/openapi.yaml"
 
 
 def wanted_pages(compiled: facts.Facts) -> dict[pathlib.Path, str]:
     sources = read_code()
     pages = {path.name: path.read_text() for path in sorted(FOLDER.glob("*.md"))}
     updates: dict[str, Callable[[str], str]] = {
+        "api.md": lambda page: routes.update(page, compiled, OPENAPI.read_text()),
         "configuration.md": lambda page: keys.update(page, compiled),
         "logs.md": lambda page: events.update(page, sources),
         "metrics.md": lambda page: metrics.update(page, sources),

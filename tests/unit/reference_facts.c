@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "controller/service/api/internal.h"
 #include "controller/service/config/config.h"
 #include "controller/service/config/specification.h"
 #include "yaml/keys.h"
@@ -52,9 +53,19 @@ static void print_keys(const char *kind, const struct key *keys, const char *pre
     }
 }
 
+static void print_routes(void)
+{
+    static const char *const roles[] = {
+        [ACCESS_ANYONE] = "anyone", [ACCESS_VIEWER] = "viewers", [ACCESS_OPERATOR] = "operators"};
+    for (const struct route *route = routes; route->method != NULL; route++) {
+        printf("route\t%s\t%s %s\t%s\n", roles[route->access], route->method, route->path, route->arguments);
+    }
+}
+
 int main(void)
 {
     print_keys("controller keys", config_keys, "");
     print_keys("cluster keys", spec_keys, "");
+    print_routes();
     return 0;
 }

@@ -45,18 +45,6 @@ static void expect_row(struct page *page, const char *row)
     page->n_rows++;
 }
 
-/* Rows of reference tables begin with code; there must be none besides those that were expected. */
-static void close_page(struct page *page)
-{
-    unsigned n = 0;
-    for (const char *row = strstr(page->text, "\n| `"); row != NULL; row = strstr(row + 1, "\n| `")) {
-        n++;
-    }
-    free(page->text);
-    assert_int_equal(page->n_missing, 0);
-    assert_int_equal(n, page->n_rows);
-}
-
 static void test_limits_are_documented_as_they_are(void **state)
 {
     (void)state;
@@ -94,24 +82,6 @@ static void test_limits_are_documented_as_they_are(void **state)
     }
     free(page.text);
     assert_int_equal(page.n_missing, 0);
-}
-
-/* --- docs/reference/api.md: | `POST /v1/clusters/{cluster}/pause` | operator | reason, for | … */
-
-static void test_every_route_is_documented_with_its_role_and_arguments(void **state)
-{
-    (void)state;
-    static const char *const roles[] = {
-        [ACCESS_ANYONE] = "none", [ACCESS_VIEWER] = "any", [ACCESS_OPERATOR] = "operator"};
-    struct page page;
-    open_page("reference/api.md", &page);
-    for (const struct route *route = routes; route->method != NULL; route++) {
-        char row[ROW_SIZE];
-        (void)snprintf(row, sizeof row, "\n| `%s %s` | %s | %s | ", route->method, route->path,
-                       roles[route->access], *route->arguments == '\0' ? "-" : route->arguments);
-        expect_row(&page, row);
-    }
-    close_page(&page);
 }
 
 /* --- docs/reference/api.md: an example of each answer, under the route it belongs to */
@@ -236,7 +206,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_limits_are_documented_as_they_are),
-        cmocka_unit_test(test_every_route_is_documented_with_its_role_and_arguments),
         cmocka_unit_test(test_example_specification_could_fail_over),
         cmocka_unit_test_setup_teardown(test_answers_are_documented_by_examples, world_open, world_close),
     };

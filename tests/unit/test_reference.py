@@ -7,7 +7,7 @@ sys.dont_write_bytecode = True
 from c_source import ROOT  # noqa: E402
 
 sys.path.insert(0, str(ROOT / "tools"))
-from reference_pages import Mistake, codes, events, keys, metrics  # noqa: E402
+from reference_pages import Mistake, codes, events, keys, metrics, routes  # noqa: E402
 
 
 def marked(name, *rows):
@@ -63,6 +63,14 @@ class Reference(unittest.TestCase):
         page = marked("controller keys", "| `a` | 1s | size | One. |") + marked("cluster keys", "| `a` | Two. |")
         page = keys.update(page, {"controller keys": [["a", "2s", "duration"]], "cluster keys": [["a", "x", "name"]]})
         self.assertRegex(page, r"(?s)\| `a` \| 2s \| duration \| One\. \|.*\| `a` \| x \| name \| Two\. \|")
+
+    def test_a_route_needs_its_own_summary(self):
+        page = marked("routes for anyone")
+        description = "  /a:\n    get:\n      operationId: a\n    post:\n      operationId: b\n      summary: B.\n"
+        self.assertIn("| `POST /a` | x y | B. |",
+                      routes.update(page, {"route": [["anyone", "POST /a", "x y"]]}, description))
+        with self.assertRaisesRegex(Mistake, "give GET /a a summary"):
+            routes.update(page, {"route": [["anyone", "GET /a", ""]]}, description)
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."
