@@ -1,10 +1,11 @@
 #!/usr/bin/python3
-"""Brings the generated parts of docs/reference/ up to date.
+"""Brings the generated parts of the documentation up to date.
 
     tools/reference.py [--check] [BUILD]
 
 It writes the marked tables from the source. Where the source has no sentence that explains a row, the last cell of the
-row is kept: edit that in the page. --check writes nothing, and fails if a page is out of date.
+row is kept: edit that in the page. It also rewrites the figures that a page binds to the source, as
+reference_pages/figures.py explains. --check writes nothing, and fails if a page is out of date.
 
 BUILD is a build directory with an up-to-date tests/unit/reference_facts. Without it, that is compiled in build/.
 """
@@ -15,7 +16,8 @@ import sys
 from typing import Callable
 
 sys.dont_write_bytecode = True
-from reference_pages import ROOT, Mistake, codes, events, facts, keys, metrics, read_code, routes  # noqa: E402
+from reference_pages import ROOT, Mistake, read_code  # noqa: E402
+from reference_pages import codes, events, facts, figures, keys, metrics, routes  # noqa: E402
 
 FOLDER = ROOT / "docs/reference"
 OPENAPI = ROOT / "controller/service/api/openapi.yaml"
@@ -31,12 +33,13 @@ def wanted_pages(compiled: facts.Facts) -> dict[pathlib.Path, str]:
         "metrics.md": lambda page: metrics.update(page, sources),
         "problems.md": lambda page: codes.update(page, sources, pages),
     }
-    wanted = {}
-    for name, update in updates.items():
+    bound, wanted = figures.Figures(sources, compiled), {}
+    for path in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]:
         try:
-            wanted[FOLDER / name] = update(pages[name])
+            page = bound.update(path.read_text())
+            wanted[path] = updates[path.name](page) if path.parent == FOLDER and path.name in updates else page
         except Mistake as mistake:
-            raise Mistake(f"{FOLDER / name}: {mistake}") from None
+            raise Mistake(f"{path}: {mistake}") from None
     return wanted
 
 
@@ -47,7 +50,7 @@ def main() -> int:
     arguments, status = parser.parse_args(), 0
     for path, wanted in wanted_pages(facts.read(arguments.build)).items():
         changes = list(difflib.unified_diff(path.read_text().splitlines(), wanted.splitlines(), n=0, lineterm=""))
-        if not arguments.check:
+        if changes and not arguments.check:
             path.write_text(wanted)
         elif changes:
             print(*changes, f"{path} is out of date. Run: tools/reference.py", sep="\n")

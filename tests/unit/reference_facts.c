@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/waits.h"
 #include "controller/service/api/internal.h"
 #include "controller/service/config/config.h"
 #include "controller/service/config/specification.h"
@@ -39,6 +40,16 @@ static void print_key(const char *kind, const char *path, const struct key *key)
     }
 }
 
+static void print_figures(const char *path, const struct key *key)
+{
+    uint64_t ms;
+    if (key->type.kind == VALUE_DURATION && value_parse(&key->type, key_default(key), &ms)) {
+        printf("figure\t%s\t%" PRIu64 "\n", path, ms);
+    } else if (key->type.kind <= VALUE_PATH && key->type.size > 0 && key->keys == NULL) {
+        printf("figure\t%s.bytes\t%zu\n", path, key->type.size - 1);
+    }
+}
+
 static void print_keys(const char *kind, const struct key *keys, const char *prefix)
 {
     for (const struct key *key = keys; key->name != NULL; key++) {
@@ -46,6 +57,7 @@ static void print_keys(const char *kind, const struct key *keys, const char *pre
         (void)snprintf(path, sizeof path, "%s%s%s", prefix, *prefix == '\0' ? "" : ".", key->name);
         if (key->shape != KEY_MAP) {
             print_key(kind, path, key);
+            print_figures(path, key);
         }
         if (key->keys != NULL) {
             print_keys(kind, key->keys, path);
@@ -62,8 +74,27 @@ static void print_routes(void)
     }
 }
 
+#define PRINT_WAIT(function) printf("figure\t" #function "\t%" PRIu64 "\n", function(settings))
+
+static void print_waits(const struct settings *settings)
+{
+    PRINT_WAIT(wait_network_ms);
+    PRINT_WAIT(wait_rearrange_ms);
+    PRINT_WAIT(wait_doubt_ms);
+    PRINT_WAIT(wait_boot_ms);
+    PRINT_WAIT(wait_lost_host_ms);
+}
+
 int main(void)
 {
+    static const char least[] = "{cluster: main, nodes: [{name: db1, host: db1}]}";
+    static struct spec defaults;
+    struct error err;
+    if (spec_parse(least, strlen(least), "defaults", &defaults, &err) != ERR_OK) {
+        (void)fprintf(stderr, "%s\n", err.message);
+        return 1;
+    }
+    print_waits(&defaults.settings);
     print_keys("controller keys", config_keys, "");
     print_keys("cluster keys", spec_keys, "");
     print_routes();

@@ -15,8 +15,6 @@
 #include "yaml/document.h"
 #include "yaml/keys.h"
 
-enum { ROW_SIZE = 2048 };
-
 struct page {
     const char *name;
     char *text;
@@ -34,54 +32,6 @@ static void open_page(const char *name, struct page *ret_page)
     if (file_read(path, &ret_page->text, &length, &err) != ERR_OK) {
         fail_msg("%s", err.message);
     }
-}
-
-static void expect_row(struct page *page, const char *row)
-{
-    if (strstr(page->text, row) == NULL) {
-        print_error("docs/%s has no line that begins with:\n%s\n", page->name, row);
-        page->n_missing++;
-    }
-    page->n_rows++;
-}
-
-static void test_limits_are_documented_as_they_are(void **state)
-{
-    (void)state;
-    static const struct config config;
-    static const struct settings settings;
-    const struct {
-        const char *what;
-        size_t limit;
-    } limits[] = {
-        {"Clusters per group of controllers", CLUSTERS_MAX},
-        {"Nodes per cluster", NODES_MAX},
-        {"Frontends per cluster", FRONTENDS_MAX},
-        {"Controllers per group", CONTROLLERS_MAX},
-        {"Hooks per controller", HOOKS_MAX},
-        {"Clusters named by one hook", sizeof config.hooks->clusters / sizeof config.hooks->clusters[0]},
-        {"Variables per hook", sizeof config.hooks->env / sizeof config.hooks->env[0]},
-        {"Bytes in a name", NAME_SIZE - 1},
-        {"Bytes in a role, database or service name", sizeof settings.login_user - 1},
-        {"Bytes in host:port", sizeof config.controllers->peer - 1},
-        {"Bytes in a host or ssh target", HOST_SIZE - 1},
-        {"Bytes in a path, after expansion", PATH_SIZE_MAX - 1},
-        {"Bytes in a frontend's dsn", sizeof settings.frontends->dsn - 1},
-        {"Bytes in a hook's NAME=value", sizeof config.hooks->env[0] - 1},
-        {"Bytes in any YAML value", DOCUMENT_SCALAR_MAX},
-        {"Levels of YAML nesting, or of merges", DOCUMENT_DEPTH_MAX},
-        {"Keys in one YAML mapping, with merged ones", DOCUMENT_ENTRIES_MAX},
-        {"YAML tokens in a file (a key with its value has four)", DOCUMENT_TOKENS_MAX},
-    };
-    struct page page;
-    open_page("reference/configuration.md", &page);
-    for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
-        char row[ROW_SIZE];
-        (void)snprintf(row, sizeof row, "\n| %s | %zu |", limits[i].what, limits[i].limit);
-        expect_row(&page, row);
-    }
-    free(page.text);
-    assert_int_equal(page.n_missing, 0);
 }
 
 /* --- docs/reference/api.md: an example of each answer, under the route it belongs to */
@@ -205,7 +155,6 @@ static void test_example_specification_could_fail_over(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_limits_are_documented_as_they_are),
         cmocka_unit_test(test_example_specification_could_fail_over),
         cmocka_unit_test_setup_teardown(test_answers_are_documented_by_examples, world_open, world_close),
     };

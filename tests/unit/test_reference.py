@@ -7,7 +7,7 @@ sys.dont_write_bytecode = True
 from c_source import ROOT  # noqa: E402
 
 sys.path.insert(0, str(ROOT / "tools"))
-from reference_pages import Mistake, codes, events, keys, metrics, routes  # noqa: E402
+from reference_pages import Mistake, codes, events, figures, keys, metrics, routes  # noqa: E402
 
 
 def marked(name, *rows):
@@ -71,6 +71,19 @@ class Reference(unittest.TestCase):
                       routes.update(page, {"route": [["anyone", "POST /a", "x y"]]}, description))
         with self.assertRaisesRegex(Mistake, "give GET /a a summary"):
             routes.update(page, {"route": [["anyone", "GET /a", ""]]}, description)
+
+    def test_bound_figures_follow_the_source_in_their_own_unit(self):
+        bound = figures.Figures({"a/x.c": "enum { STEP = 500, A_MS = 3 * STEP, B_S = 120 };",
+                                 "b/x.c": "enum { STEP = 7 };\n#define A_MS (1 << 20)\n"}, {"figure": [["k.t", "250"]]})
+        for before, after in [("9 s<!--=a/x.c:A_MS-->", "1.5 s"), ("0.5 min<!--=B_S-->", "2 min"),
+                              ("1 ms<!--=2*k.t+B_S/1000-->", "620 ms"), ("3MB<!--=b/x.c:A_MS-->", "1MB")]:
+            self.assertEqual(bound.update(f"In {before}."), f"In {after}{before[before.index('<'):]}.")
+        for page, message in [("1 s<!--=A_MS-->", "a/x.c.*b/x.c"), ("1 s<!--=GONE_MS-->", "has none"),
+                              ("1 h<!--=k.t-->", "smaller unit"), ("a minute<!--=B_S-->", "follow a number")]:
+            with self.assertRaisesRegex(Mistake, message):
+                bound.update(page)
+        with self.assertRaisesRegex(Mistake, "bind each duration"):
+            figures.require_bound_tables("| 2 min<!--=B_S--> or 5 s |")
 
     def test_metrics_are_read_with_their_labels(self):
         source = r'''#define B_HELP "Of b."
