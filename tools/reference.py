@@ -32,6 +32,7 @@ def wanted_pages(compiled: facts.Facts) -> dict[pathlib.Path, str]:
         "logs.md": lambda page: events.update(page, sources),
         "metrics.md": lambda page: metrics.update(page, sources),
         "problems.md": lambda page: codes.update(page, sources, pages),
+        "timeouts.md": figures.require_bound_tables,
     }
     bound, wanted = figures.Figures(sources, compiled), {}
     for path in [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]:
