@@ -51,8 +51,7 @@ test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world
   c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),
     '-DGOLDEN_DIRECTORY="@0@"'.format(meson.current_source_dir() / 'golden')]),
   suite: 'unit', depends: pgregent, timeout: 120)
-test('documentation', executable('test_documentation', 'test_documentation.c', 'api_world.c',
-  dependencies: [api_dep, cmocka],
+test('documentation', executable('test_documentation', 'test_documentation.c', dependencies: [api_dep, cmocka],
   c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
 test('executor', executable('test_executor', 'test_executor.c', dependencies: [executor_dep, cmocka]), suite: 'unit')
 test('delegation', executable('test_delegation', 'test_delegation.c', 'pg_server.c', dependencies: [executor_dep, cmocka],
