@@ -2,8 +2,6 @@
 
 The limits here leave room for a shared machine. `./dev bench outages` measures the waits.
 """
-import itertools
-
 import psycopg2
 import pytest
 
@@ -15,13 +13,16 @@ from lab.waits import wait_for
 CLIENTS_PER_POOLER = 2
 SHARED_MACHINE_S = 7  # Beyond an event's target, which is for a quiet one.
 COOLDOWN_S = 30  # The longest that the cooldown delays a failover.
+# The cooldown needs two failovers. After one, the other failures may still get the time of a primary that hangs.
+CLEAR_FAILURES = "power", "cut", "disk"
 
 
 def check_events(site, events):
     """@events: pairs of an event and the machine that is the primary's when it happens."""
     for event, machine in events:
         site.make_primary(machine)
-        is_in_cooldown = any(recovery["kind"] == "failover" for recovery in site.history())
+        n_failovers = sum(recovery["kind"] == "failover" for recovery in site.history())
+        is_in_cooldown = n_failovers >= (2 if event.name in CLEAR_FAILURES else 1)
         is_doubted = event.is_doubted and site.history() != []
         outcome = endure(site, event, machine, lasts_s=0)
         kinds = [recovery["kind"] for recovery in outcome.recoveries]
@@ -65,16 +66,8 @@ def test_planned_work_fails_no_transaction_and_crashes_are_short(lab):
 
 @pytest.mark.on_request
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("third", range(3))
-def test_writes_resume_after_each_event(lab, third):
-    """The last failures fall into the cooldown of the first two."""
-    site = Installation(lab)
-    check_events(site, zip(list(EVENTS.values())[third::3], itertools.cycle(site.machines)))
-
-
-@pytest.mark.on_request
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", EVENTS)
 def test_writes_resume_whichever_host_has_the_primary(lab, name):
+    """A failure of the last host falls into the cooldown of the first two."""
     site = Installation(lab)
     check_events(site, [(EVENTS[name], machine) for machine in site.machines])
