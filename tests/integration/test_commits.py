@@ -44,12 +44,20 @@ def test_clients_with_a_query_timeout_and_a_subscription_lose_nothing_on_a_cut_o
     wait_for(lambda: db1.sql("SELECT subsynccommit FROM pg_subscription ORDER BY subname") == [("on",), ("local",)],
              "the subscription is synchronous", every=0.2)
     clients = [site.client(direct=is_direct, kind=ImpatientClient) for is_direct in (False, True)]
+
+    def replicate(*numbers):
+        source.sql(";".join(f"INSERT INTO orders VALUES ({number})" for number in numbers))
+        wait_for(lambda: db2.value("SELECT count(*) FROM orders", "app") == numbers[-1], "db2 has every row", 30,
+                 every=0.5)
+
+    replicate(1)
     with site.cut_off(db1):
-        source.sql("INSERT INTO orders VALUES (1); INSERT INTO orders VALUES (2)")
+        replicate(2, 3)  # Unless its barrier ends the connection, db1 keeps the publisher's slot.
         for client in clients:
             client.wait_write(other_than=db1.address)
-        wait_for(lambda: db2.value("SELECT count(*) FROM orders", "app") == 2, "db2 has every row", 60, every=0.5)
         assert lost_in_last_failover(db2) == "none"
+    assert site.wait_healthy() is not db1
+    assert ask(site.application, with_hosts(site.dsn, [db1]) + " target_session_attrs=any", "SELECT true")
     verdict = site.verdict()
     assert verdict.sound and not verdict.warnings, verdict
 

@@ -1,5 +1,5 @@
 """A primary that cannot serve its direct clients turns them away, and only such a one. test_outages.py has the plain
-cut."""
+cut, and test_commits.py a subscription."""
 import concurrent.futures
 import contextlib
 import json
@@ -10,7 +10,7 @@ import psycopg2.extras
 import pytest
 
 from lab.installation import PASSWORD, Installation, ask, with_hosts
-from lab.machines import Machine, MachineWithDisk
+from lab.machines import MachineWithDisk
 from lab.vip import VipInstallation
 from lab.waits import wait_for
 
@@ -99,28 +99,6 @@ def test_a_query_timeout_reports_no_commit_of_a_cut_off_primary_as_done(lab, is_
     with concurrent.futures.ThreadPoolExecutor() as pool, cut:
         assert list(pool.map(run_with_timeout, connections, ["INSERT INTO orders DEFAULT VALUES"] * 2)) == [None, None]
         client.wait_write(other_than=db1.address)
-    check_rejoined(site, db1)
-
-
-def test_a_subscription_leaves_a_cut_off_primary(lab):
-    site = Installation(lab)
-    db1, db2, _ = site.machines
-    site.client()
-    source = Machine(lab, "source", "10.0.3.5", site.version)
-    source.run(f"echo 'host all postgres 10.0.0.0/24 trust' >>{source.etc}/pg_hba.conf;"
-               f"cat >>{source.etc}/postgresql.conf; systemctl restart {source.unit}",
-               "wal_level = logical\nlisten_addresses = '*'\n")
-    source.sql("CREATE TABLE orders (id int); CREATE PUBLICATION orders FOR TABLE orders")
-    db1.sql(f"CREATE TABLE orders (id int); CREATE SUBSCRIPTION orders CONNECTION 'host={source.address}'"
-            " PUBLICATION orders WITH (synchronous_commit = on, copy_data = false)")
-
-    def replicate(number):
-        source.sql(f"INSERT INTO orders VALUES ({number})")
-        wait_for(lambda: db2.value("SELECT count(*) FROM orders") == number, "db2 has every row", 30, every=0.5)
-
-    replicate(1)
-    with site.cut_off(db1):
-        replicate(2)
     check_rejoined(site, db1)
 
 
