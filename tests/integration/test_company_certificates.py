@@ -9,6 +9,7 @@ from lab.backups import BackedUp
 from lab.client import Visitor
 from lab.company import NAME, Company, copy_own_root, served, verifies
 from lab.controllers import BUILD
+from lab.guides import adapt, blocks, check_output, outputs
 from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
@@ -31,25 +32,32 @@ def add_host(site):
 
 
 def test_cluster_moves_to_a_company_and_back_under_clients(lab):
+    """Types docs/certificates.md."""
     site = Installation(lab)
     db1, db2, db3 = site.machines
     company, own, before = Company(site), copy_own_root(site), list_settings(site)
     assert verifies(site, db2, own) == [False, False]
-    db1.run(f"pgregent rotate certificates --server-names {NAME}")
+    clients = [site.client(), site.client(direct=True)]
+    db1.run(*blocks("certificates.md", "Add DNS names"))
     assert [verifies(site, machine, own) for machine in site.machines] == [[True, True]] * 3
+    assert verifies(site, db2, own, f"db2.{NAME}") == [True, True]
 
     both = site.application.directory / "both.crt"
     both.write_text(own.read_text() + company.root.read_text())
-    clients = [site.client(), site.client(direct=True)] + [
+    clients += [
         Visitor(site.application, f"{dsn} sslmode=verify-ca sslrootcert={both}") for dsn in (site.dsn, site.pooled_dsn)]
+    install, move = blocks("certificates.md", "Move to your company's CA")
     for machine in site.machines:
-        company.install(machine)
-    assert "all hosts of main use certificates from your CA" in db1.run(company.move())
+        company.install(machine, stem="issued")
+        machine.run(f"mv /etc/ssl/issued.crt db.crt; mv /etc/ssl/issued.key db.key\n{install}")
+    check_output(*outputs("certificates.md", "Move to your company's CA"), db1.run(move))
     assert [verifies(site, machine, company.root) for machine in site.machines] == [[True, True]] * 3
 
-    serial = company.install(db1)
-    db1.run(f"systemctl reload {db1.unit} pgbouncer")
-    wait_for(lambda: served(db1) == {serial}, "the renewed certificate is presented")
+    for machine in db1, db2:
+        serial = company.install(machine)
+        machine.run(adapt(*blocks("certificates.md", "Renew your certificates"), {"postgresql@18-main": machine.unit}))
+        wait_for(lambda: served(machine) == {serial}, f"{machine.name} presents the renewed certificate")
+    assert verifies(site, db2, db1.path(ROOTS)) == [True, True]
 
     def find_flaws():
         return [problem["detail"] for problem in db1.status()["problems"]
@@ -69,12 +77,13 @@ def test_cluster_moves_to_a_company_and_back_under_clients(lab):
     site.wait_healthy(can_fail_over=True)
     assert "sslmode=verify-full" in db1.value("SHOW primary_conninfo").replace("'", "")
 
-    client = site.client()
-    db1.run(BACK)
+    clients = [site.client(), site.client(direct=True)]
+    db1.run(*blocks("certificates.md", "Move back to pgregent's CA"))
     assert [verifies(site, machine, own) for machine in site.machines] == [[True, True]] * 3
     assert list_settings(site) == before
-    client.wait_write()
-    assert client.failures() == []
+    for client in clients:
+        client.wait_write()
+        assert client.failures() == []
     assert site.verdict().sound
 
 
