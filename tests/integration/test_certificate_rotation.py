@@ -8,6 +8,7 @@ import psycopg2
 import pytest
 
 from lab.controllers import BUILD
+from lab.guides import blocks, check_output, outputs
 from lab.installation import POOLED_DSN, Installation, ask
 from lab.waits import wait_for
 
@@ -90,17 +91,29 @@ def find_problem(machine, code):
 
 
 def test_every_program_gets_a_new_key_and_no_transaction_fails(lab):
+    """Types what docs/rotation.md has about certificates."""
     site = Installation(lab)
-    before, client = {machine: stored_keys(machine) for machine in site.machines}, site.client()
-    assert "all hosts of main have new certificates" in site.machines[0].run("pgregent rotate certificates")
+    db1, db2, db3 = site.machines
+    before = {machine: stored_keys(machine) for machine in site.machines}
+    client, direct = site.client(), site.client(direct=True)
+    rotate, dates = blocks("rotation.md", "Certificates")
+    check_output(*outputs("rotation.md", "Certificates"), db1.run(rotate))
+    for machine in site.machines:
+        assert not set(stored_keys(machine).values()) & set(before[machine].values())
     for machine in site.machines:
         wait_renewed(machine, before[machine])
+    began, ends = (int(line.split()[-2]) for line in db2.run(dates).splitlines())
+    assert ends - began in (9, 10)  # Leap days can move the end across New Year.
+    on_the_ca, on_the_host = blocks("rotation.md", "If a renewal fails")
+    assert "pgregent-rotation" in db1.run(on_the_ca)
+    assert "pgregent-certificates@" in db2.run(on_the_host)
     site.wait_healthy(can_fail_over=True)
-    client.wait_write()
-    assert client.failures() == []
+    for each in client, direct:
+        each.wait_write()
+        assert each.failures() == []
+    direct.stop()
 
     # Without a command, only the hosts that are due.
-    db1, db2, db3 = site.machines
     before = {machine: stored_keys(machine) for machine in site.machines}
     end_in(1800, db1, db1, ["operator"])
     end_in(1800, db1, db3, ["server"])

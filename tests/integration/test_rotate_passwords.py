@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from lab.guides import blocks, check_output, outputs
 from lab.installation import TOKEN, Installation
 from lab.machines import Machine
 from lab.waits import wait_for
@@ -16,6 +17,10 @@ def passwords(machine):
     """Those in force, by user."""
     lines = [line for name in FILES for line in machine.path(f"/etc/pgregent/{name}").read_text().splitlines()]
     return dict(line.split(":")[3:] for line in lines if line.startswith("*:"))
+
+
+def list_verifiers(machine):
+    return {row for row, in machine.sql("SELECT rolname || ' ' || rolpassword FROM pg_authid WHERE rolpassword <> ''")}
 
 
 def admits(machine, user, password):
@@ -45,13 +50,18 @@ def check_secrets_stay_in_their_files(machine, secrets):
 
 
 def test_every_host_gets_new_passwords_and_no_transaction_fails(lab):
+    """Types the first part of docs/rotation.md. test_certificate_rotation.py types the rest."""
     site = Installation(lab)
-    old, client = {machine: passwords(machine) for machine in site.machines}, site.client()
-    site.machines[1].run("pgregent rotate passwords")
+    db1, db2, _ = site.machines
+    old, before = {machine: passwords(machine) for machine in site.machines}, list_verifiers(db1)
+    clients = site.client(), site.client(direct=True)
+    check_output(*outputs("rotation.md", "Passwords"), db2.run(*blocks("rotation.md", "Passwords")))
+    assert {row.split()[0] for row in list_verifiers(db1) - before} == set(FILES.values()) - {"pgregent_console"}
     assert all(has_only_new_passwords(machine, old[machine]) for machine in site.machines)
     site.wait_healthy(can_fail_over=True)
-    client.wait_write()
-    assert client.failures() == []
+    for client in clients:
+        client.wait_write()
+        assert client.failures() == []
 
 
 @pytest.mark.on_request
