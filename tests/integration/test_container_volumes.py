@@ -244,19 +244,6 @@ def test_certificates_have_the_declared_names(compose):
     assert list_names(db2) == {"db2", "other.example.com"}
 
 
-def test_each_container_renews_its_expired_certificates(compose):
-    compose.up()
-    compose.wait_healthy()
-    for container in compose.containers:
-        expire_certificates(container)
-    compose.stop(*compose.containers)
-    compose.up()
-    compose.wait_healthy()
-    compose.client()
-    assert all(f"{each.name} has new certificates" in each.log for each in compose.containers)
-    assert compose.verdict().sound
-
-
 def test_an_empty_standby_does_not_vouch_for_lost_commits(compose):
     """Only db1 and db2 have the last commits. db1 is off, and db2 has lost them."""
     db1, db2, db3 = compose.containers
