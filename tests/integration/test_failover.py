@@ -27,9 +27,9 @@ def ask_who_writes(client):
         return cursor.fetchone()[0]
 
 
-@pytest.mark.versions
-@pytest.mark.parametrize("fault", [pytest.param("postmaster killed", marks=pytest.mark.every_version), "host silent",
-                                   "host paused"])
+@pytest.mark.parametrize("fault", [pytest.param("postmaster killed", marks=pytest.mark.every_version),
+                                   pytest.param("host silent", marks=pytest.mark.versions),
+                                   pytest.param("host paused", marks=pytest.mark.versions)])
 @pytest.mark.loopback
 def test_r11_lost_primary_is_replaced_and_comes_back_as_a_standby(cluster, fault):
     """The pooler's clients keep their connections."""
