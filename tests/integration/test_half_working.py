@@ -7,6 +7,11 @@ from lab.installation import Installation
 from lab.waits import wait_for
 
 
+def make_site(lab):
+    """Each test that takes `site` leaves it healthy, with db1 as the primary and an empty history."""
+    return Installation(lab)
+
+
 def wait_status(machine, pattern):
     return wait_for(lambda: re.search(pattern, machine.run("pgregent status", expect=None), re.DOTALL),
                     f"status on {machine.name} says {pattern!r}", every=0.3).string
@@ -46,8 +51,7 @@ def test_a_primary_that_cannot_fork_is_named_and_then_replaced(lab):
 
 
 @pytest.mark.on_request
-def test_a_leader_without_file_descriptors_starts_anew(lab):
-    site = Installation(lab)
+def test_a_leader_without_file_descriptors_starts_anew(site):
     client, name = site.client(), site.machines[0].status()["leader"]
     leader = next(machine for machine in site.machines if machine.name == name)
     show_pid = "systemctl show --value --property MainPID pgregentd"
@@ -75,8 +79,7 @@ def test_a_primary_whose_walsenders_hang_is_replaced(lab):
 
 
 @pytest.mark.on_request
-def test_a_fault_of_all_hosts_is_reported_and_causes_no_failover(lab):
-    site = Installation(lab)
+def test_a_fault_of_all_hosts_is_reported_and_causes_no_failover(site):
     db1, db2, db3 = site.machines
     with site.without_processes(db2), site.without_processes(db3), site.without_processes(db1):
         wait_status(db2, "fails over as soon as a standby does better|cannot fail over at present")
@@ -85,8 +88,7 @@ def test_a_fault_of_all_hosts_is_reported_and_causes_no_failover(lab):
 
 
 @pytest.mark.on_request
-def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(lab):
-    site = Installation(lab)
+def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(site):
     db1, db2, db3 = site.machines
     client = site.client(first=db2)
     with site.losing_packets(db2, percent=30):
@@ -113,12 +115,12 @@ def test_clients_leave_a_former_primary_that_loses_packets_and_the_leaders_word(
 
 
 @pytest.mark.on_request
-def test_without_a_leader_each_host_shows_its_own_view(lab):
-    site = Installation(lab)
-    with lab.wires.dropping("tcp dport 7431"):
+def test_without_a_leader_each_host_shows_its_own_view(site):
+    with site.lab.wires.dropping("tcp dport 7431"):
         for machine in site.machines:
             others = ", ".join(other.name for other in site.others(machine))
             wait_status(machine, f"controllers: 1 of 3 up, no leader; down: {others}\n")
+    assert site.wait_healthy(can_fail_over=True) is site.machines[0] and site.history() == []
 
 
 @pytest.mark.on_request

@@ -128,10 +128,6 @@ class BackedUp(Installation):
         self.forget_clients()
         return Moment(ids=read_ledger(self[self.status()["primary"]]), time=now())
 
-    def forget_clients(self):
-        while self._writers:
-            self._writers.pop().stop()
-
     def write(self):
         self.client()
         self.forget_clients()

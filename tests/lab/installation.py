@@ -217,6 +217,10 @@ class Installation:
         client.wait_write()
         return client
 
+    def forget_clients(self):
+        while self._writers:
+            self._writers.pop().stop()
+
     def status_of_machines(self):
         return self.machines[0].status()
 
