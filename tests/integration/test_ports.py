@@ -12,6 +12,11 @@ LEASE_S = 5
 SAVE_AND_RELOAD = "(echo flush ruleset; nft list ruleset) >/tmp/saved; nft -f /tmp/saved"
 
 
+def make_site(lab):
+    """Each test that takes `site` leaves it healthy, with db1 as the primary and an empty history."""
+    return Installation(lab)
+
+
 def connect(site, machine):
     with site.application.network():
         session = psycopg2.connect(f"{with_hosts(site.dsn, [machine])} target_session_attrs=any")
@@ -96,8 +101,7 @@ def test_clients_pass_a_full_standby_and_leave_a_wedged_primary(lab):
 
 
 @pytest.mark.on_request
-def test_a_primary_stays_open_whatever_happens_to_its_agent(lab):
-    site = Installation(lab)
+def test_a_primary_stays_open_whatever_happens_to_its_agent(site):
     db1 = site.machines[0]
     idle = connect(site, db1)
     for units in ["pgregent-agent"], ["pgregent-agent", "pgregent-barrier"]:
@@ -110,6 +114,8 @@ def test_a_primary_stays_open_whatever_happens_to_its_agent(lab):
         time.sleep(LEASE_S + 1)
         assert not find_error(site, db1)
     idle.cursor().execute("SELECT 1")
+    db1.run("systemctl start pgregent-agent")
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
 
 
 @pytest.mark.on_request
@@ -143,8 +149,7 @@ def test_a_client_gets_the_servers_error_where_no_other_host_does_better(lab):
 
 @pytest.mark.on_request
 @pytest.mark.parametrize("has_leader", [True, False])
-def test_clients_pass_a_standby_that_cannot_fork(lab, has_leader):
-    site = Installation(lab)
+def test_clients_pass_a_standby_that_cannot_fork(site, has_leader):
     db1, db2, _ = site.machines
     for machine in [] if has_leader else site.machines:
         machine.run("systemctl stop pgregentd")
@@ -152,22 +157,25 @@ def test_clients_pass_a_standby_that_cannot_fork(lab, has_leader):
         wait_error(site, db2, "Connection refused")
         assert ask(site.application, with_hosts(site.dsn, [db2, db1]), "SELECT NOT pg_is_in_recovery()")
     wait_for(lambda: not find_error(site, db2), "db2 admits clients again")
+    for machine in [] if has_leader else site.machines:
+        machine.run("systemctl start pgregentd")
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
 
 
 @pytest.mark.on_request
-def test_a_fault_of_two_seconds_on_the_clients_side_ends_no_session(lab):
-    site = Installation(lab)
+def test_a_fault_of_two_seconds_on_the_clients_side_ends_no_session(site):
     db1 = site.machines[0]
     clients, idle = [site.client(), site.client(direct=True)], connect(site, db1)
     for pause_s in 2.0, 2.3, 2.6, 2.9:  # Each meets the keepalives at another moment.
-        lab.isolate(site.application)
+        site.lab.isolate(site.application)
         time.sleep(2)
-        lab.heal()
+        site.lab.heal()
         for client in clients:
             client.wait_write()
         time.sleep(pause_s)
     idle.cursor().execute("SELECT 1")
     assert [client.failures() for client in clients] == [[], []]
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
 
 
 @pytest.mark.on_request
