@@ -15,12 +15,21 @@ pytestmark = [pytest.mark.on_request, pytest.mark.sanitized, pytest.mark.timeout
 OLD = "16"
 
 
-def prepare(lab, **options):
+def make_site(lab, **options):
     site = Upgradable(lab, OLD, **options)
     site.fill()
     site.use_failpoints()
+    return site
+
+
+def start_clients(site):
     site.client()
     site.client(direct=True)
+
+
+def prepare(lab, **options):
+    site = make_site(lab, **options)
+    start_clients(site)
     return site
 
 
@@ -103,18 +112,6 @@ def test_next_leader_completes_a_return(lab, point):
     site.check_data()
 
 
-@pytest.mark.parametrize("name, points", [
-    ("db1", ("configured", "checked", "flush", "hold", "stop", "convert", "converted", "switched", "started", "link")),
-    ("db2", ("configured", "convert", "link", "linked", "switched", "started"))], ids=["primary", "standby"])
-def test_agent_is_killed_at_each_step(lab, name, points):
-    site = prepare(lab)
-    for point in points:
-        command = stop_at(site, site[name], "pgregent-agent", point)
-        kill(site[name], "pgregent-agent", WORKER)
-        assert check_undone(site, command) is site["db1"], point
-    assert site["db1"].value("SELECT count(*) FROM cache", "app") == 1000 and not site.history()
-
-
 @pytest.mark.parametrize("point", ["converted", "started"])
 def test_host_of_the_primary_is_lost(lab, point):
     site = prepare(lab)
@@ -170,3 +167,17 @@ def test_delayed_standby_does_not_prevent_the_next_attempt(lab):
     assert "cloned afterwards: db3" in site.cli(f"upgrade --to {NEWEST}")
     site.wait_status(lambda status: status["nodes"][2]["streaming"], "db3 is cloned")
     assert not site._writers[0].failures()
+
+
+# Last, since their lab runs until the module ends.
+@pytest.mark.independent
+@pytest.mark.parametrize("name, points", [
+    ("db1", ("configured", "checked", "flush", "hold", "stop", "convert", "converted", "switched", "started", "link")),
+    ("db2", ("configured", "convert", "link", "linked", "switched", "started"))], ids=["primary", "standby"])
+def test_agent_is_killed_at_each_step(site, name, points):
+    start_clients(site)
+    for point in points:
+        command = stop_at(site, site[name], "pgregent-agent", point)
+        kill(site[name], "pgregent-agent", WORKER)
+        assert check_undone(site, command) is site["db1"], point
+    assert site["db1"].value("SELECT count(*) FROM cache", "app") == 1000 and not site.history()
