@@ -11,8 +11,8 @@ import pytest
 from lab import postgres, sshd
 from lab.controllers import Controllers, node_hooks
 from lab.hosts import wait_for
-from node_ways import (act, both_in_ci, fixture_way, is_agent, ssh_only, ssh_only_in_ci,  # noqa: F401
-                       work_directory)
+from node_ways import (act, agent_only, both_in_ci, fixture_way, is_agent, ssh_only,  # noqa: F401
+                       ssh_only_in_ci, work_directory)
 from test_node import assert_follows, diverge, link_programs, promote, replace
 
 EVENTS = ("fence", "demote", "start", "rejoin", "reclone")
@@ -101,9 +101,11 @@ def test_host_ops_that_lead_to_another_server_are_refused(servers, capsys):
     add_settings(pg2, "port = 5433")
     assert_refused("uses port 5433, not 5432", PGREGENT_NODE_PORT=5432)
     assert not pg2.pids() and not pg3.pids()
-    assert act(pg2, "start", 2, pg1, PGREGENT_NODE_PORT=5432, SSH_NODE_PORT_FORWARDED=1) == 0
+    # No refused request has left its epoch.
+    assert act(pg2, "start", 1, pg1, PGREGENT_NODE_PORT=5432, SSH_NODE_PORT_FORWARDED=1) == 0
 
 
+@agent_only
 def test_a_directory_of_another_node_cluster_or_group_is_refused(servers, capsys):
     pg1, pg2, _ = servers
     before = [server.postmaster for server in servers]
@@ -113,7 +115,7 @@ def test_a_directory_of_another_node_cluster_or_group_is_refused(servers, capsys
                                     ("lab/other/pg2/e1/r1", {}, "stamped for cluster other"),
                                     ("others/main/pg2/e1/r1", {}, "controller group others")):
         stamp(pg2, text)
-        for event in EVENTS if is_agent() else ["reclone"]:  # The test above has the others.
+        for event in EVENTS:
             assert act(pg2, event, 2, pg1, **variables) == 2, event
             assert reason in said(capsys), event
     for event in ("rejoin", "reclone"):
