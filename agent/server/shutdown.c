@@ -248,9 +248,13 @@ static bool has_delivered_wal(const struct job *job, struct senders *senders)
     return senders->are_listed && senders->left.n == 0;
 }
 
-/* The limits are those of docs/reference/agent.md, "Shutdowns". A checkpoint that makes progress is ended only after
- * @cut_ms, unless that is 0, for a switchover to go on. One that no controller waits for is being rolled back, and crash
- * recovery would take longer than the rest of the checkpoint. */
+/* Waits for a fast shutdown: a quarter of the budget for processes that delay the checkpoint, half for a
+ * stalled checkpoint or an asynchronous standby, and AFTER_CHECKPOINT_MS for what is left after it. An
+ * archiver in the middle of a file gets archiver_limit_ms().
+ *
+ * A checkpoint that makes progress is ended only after @cut_ms, unless that is 0, for a switchover to go on.
+ * One that no controller waits for is being rolled back, and crash recovery would take longer than the rest
+ * of the checkpoint. */
 static struct obstacles await_shutdown(struct job *job, pid_t postmaster, uint64_t budget_ms, uint64_t cut_ms)
 {
     struct activity checkpointer = {0};
