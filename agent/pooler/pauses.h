@@ -1,5 +1,8 @@
 /* Holds PgBouncer's clients. PAUSE blocks its session until the transactions have ended, so several sessions share the
- * databases. Every pause has an undo record (undo.h), and the keeper resumes the clients unless the agent has. */
+ * databases. Every pause has an undo record (undo.h), and the keeper resumes the clients unless the agent has.
+ *
+ * A failover needs the pause too. Once a login to the server has failed, PgBouncer disconnects every client
+ * whose pool has no server connection. No setting turns that off, but it spares a paused database. */
 #ifndef AGENT_PAUSES_H
 #define AGENT_PAUSES_H
 
