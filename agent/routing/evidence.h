@@ -144,7 +144,9 @@ static inline bool routing_has_working_primary(const struct routing *routing, ui
 /* How far the primary is known to have got. */
 uint64_t routing_end_lsn(const struct routing *routing);
 
-/* Is this node's server the primary? The rules are in docs/reference/integrations.md. */
+/* Is this node's server the primary? It must be writable, not known to be replaced, and have fresh evidence:
+ * its synchronous standbys reply, the leader names it, or all other agents answer and none knows a later
+ * epoch. If commits wait for no standby, any standby's reply will do, and a degraded primary needs none. */
 bool routing_is_primary(const struct routing *routing, uint64_t now_ms);
 
 /* The name of the primary. NULL: there is no fresh evidence, as during a failover. */
