@@ -6,12 +6,14 @@
 BUILD is a build directory. --check writes nothing, and fails if the page is out of date.
 """
 import argparse
+import collections
 import difflib
 import itertools
 import pathlib
 import re
 import sys
 import textwrap
+from typing import Collection
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 sys.dont_write_bytecode = True
@@ -24,56 +26,67 @@ INTRODUCTION = """# Commands
 
 <!-- Generated from --help by tools/command_reference.py. -->
 
-This page has the same text as `--help` and the man pages. With `--output json`, a command that fails before
-it has an answer prints the error as JSON, with its [reason code](problems.md). A mistake in the command line
-is reported only on standard error."""
+This page is made of `--help`, like the man pages. With `--output json`, a command that fails prints its error
+as JSON, with a [reason code](problems.md), unless the command line itself is wrong."""
+SHARED_BY = 4  # An option that so many commands have with the same text is explained only once.
 ITEM = re.compile(r" *(\S+) {2,}(\S.*)")  # "rejoin   make it follow the primary"
+Item = tuple[str, str]  # A term and its meaning.
 # What Markdown shows as code: a quoted command, an option, a path, or a name with an underscore.
-CODE = re.compile(r'"(pgregent[^"]*)"|(?<![\w-])(--output json|--?[a-z][a-z-]*|(?:s3:|~)?/[\w./-]*\w|\w+_[\w.]*\w)')
+CODE = re.compile(r'"(pgregent[^"]*)"|(?<![\w-])(--output json|--?[a-z][a-z-]*|(?:\w+:|~)?/[\w.:/-]*\w|\w+_[\w.]*\w)')
 
 
 def mark_code(text: str) -> str:
     return CODE.sub(lambda match: f"`{match[1] or match[2]}`", text)
 
 
-def table(headings: tuple[str, str], rows: list[tuple[str, str]]) -> str:
-    lines = [" | ".join(cell.replace("|", r"\|") for cell in row) for row in [headings, *rows]]
-    return "\n".join([f"| {lines[0]} |", "|---|---|", *(f"| {line} |" for line in lines[1:])])
+def wrap(text: str, indent: str = "") -> str:
+    # A line break inside a command would hide it from the tests of the documentation.
+    unbreakable = re.sub("`[^`]*`", lambda match: match[0].replace(" ", "\0"), text)
+    return textwrap.fill(unbreakable, WIDTH, subsequent_indent=indent, break_on_hyphens=False).replace("\0", " ")
+
+
+def items(rows: Collection[Item]) -> list[str]:
+    return ["\n".join(wrap(f"- `{term}`: {mark_code(text)}", "  ") for term, text in rows)] if rows else []
 
 
 def paragraph(text: str) -> str:
-    """Lines like "verb  meaning" become a table, under the heading that they may have."""
+    """Lines like "verb  meaning" become a list, under the heading that they may have."""
     lines = text.splitlines()
     heading = f"### {lines.pop(0)[:-1]}\n\n" if lines[0].endswith(":") else ""
-    rows = [(f"`{item[1]}`", mark_code(item[2])) for item in map(ITEM.fullmatch, lines) if item]
-    if len(rows) == len(lines):
-        return heading + table(("value" if heading else "verb", "meaning"), rows)
-    # A line break inside a command would hide it from the tests of the documentation.
-    unbreakable = re.sub("`[^`]*`", lambda match: match[0].replace(" ", "\0"), mark_code(" ".join(lines)))
-    return heading + textwrap.fill(unbreakable, WIDTH, break_on_hyphens=False).replace("\0", " ")
+    rows = [(item[1], item[2]) for item in map(ITEM.fullmatch, lines) if item]
+    return heading + (items(rows)[0] if len(rows) == len(lines) else wrap(mark_code(" ".join(lines))))
 
 
-def options(program: helptext.Help) -> list[str]:
-    rows = [(f"`{option.name} {option.value}".strip() + "`", mark_code(option.text)) for option in program.options]
-    return [table(("option", "meaning"), rows)] if rows else []
+def options(program: helptext.Help) -> list[Item]:
+    return [(f"{option.name} {option.value}".strip(), option.text) for option in program.options]
 
 
-def section(heading: str, program: helptext.Help) -> list[str]:
+def shared_options(commands: list[helptext.Help]) -> list[Item]:
+    """Of the texts that one option has, only the most frequent is shared."""
+    shared: dict[str, Item] = {}
+    for option, count in collections.Counter(each for command in commands for each in options(command)).most_common():
+        if count >= SHARED_BY:
+            shared.setdefault(option[0].split()[0], option)
+    return list(shared.values())
+
+
+def section(heading: str, program: helptext.Help, shared: Collection[Item] = ()) -> list[str]:
     usage = "\n".join(f"    {line}" for line in program.usage)
     texts = [text for text in program.paragraphs if not text.startswith("See also")]
-    return [heading, usage, *map(paragraph, texts), *options(program)]
+    names = ", ".join(f"`{option[0].split()[0]}`" for option in options(program) if option in shared)
+    return [heading, usage, *map(paragraph, texts), *items([each for each in options(program) if each not in shared]),
+            *([wrap(f"[Shared options](#shared-options): {names}")] if names else [])]
 
 
 def page(build: pathlib.Path) -> str:
     cli = helptext.read(str(build / "cli/pgregent"))
-    blocks = [INTRODUCTION]
+    shared = shared_options(cli.commands)
+    blocks = [INTRODUCTION, "## Options of all commands", *items(options(cli)), *map(paragraph, cli.paragraphs),
+              "## Shared options", "Each command below names those that it takes.", *items(shared)]
     for group, commands in itertools.groupby(cli.commands, lambda command: command.group):
-        blocks.append(table((group.lower(), "purpose"), [
-            (f"[{command.name}](#{command.name.replace(' ', '-')})", mark_code(command.summary))
-            for command in commands]))
-    blocks += ["## Options of all commands", *options(cli), *map(paragraph, cli.paragraphs), "## pgregent"]
-    for command in cli.commands:
-        blocks += section(f"### {command.name}", command)
+        blocks.append(f"## {group}")
+        for command in commands:
+            blocks += section(f"### {command.name}", command, shared)
     for path in ("controller/pgregentd", "agent/pgregent-agent", "vip/pgregent-vip"):
         daemon = helptext.read(str(build / path))
         blocks += section(f"## {daemon.name}", daemon)
