@@ -50,6 +50,7 @@ def test_controllers_that_lose_their_data(lab):
     add_again(db2, db3)
     check_whole()
 
+    specification = db1.run("pgregent spec main")
     damage(*site.machines)
     for machine in site.machines:
         machine.run(empty)
@@ -58,6 +59,7 @@ def test_controllers_that_lose_their_data(lab):
     db1.path("/root/main.yaml").write_text(*fenced("lost-controllers.md", "All controllers are lost", "yaml"))
     db1.run(apply)
     check_whole()
+    assert sorted(db1.run("pgregent spec main").splitlines()) == sorted(specification.splitlines())
     check_output(*outputs("lost-controllers.md", "Check the result"),
                  db1.run(*blocks("lost-controllers.md", "Check the result")))
     assert not client.failures()

@@ -16,3 +16,5 @@ test('setup_succession', executable('test_succession', 'test_succession.c', depe
   suite: 'unit')
 test('setup_patroni', executable('test_patroni', 'test_patroni.c', dependencies: [setup_dep, daemon_dep, cmocka]),
   suite: 'unit')
+test('setup_guide', executable('test_guide', 'test_guide.c', dependencies: [setup_dep, cmocka],
+  c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
