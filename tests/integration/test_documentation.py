@@ -94,7 +94,7 @@ def test_every_page_is_listed_in_a_readme():
 
 
 @pytest.mark.parametrize(("words", "allowed"), [
-    pytest.param(r"(?<![\d.])0\.[12]\.0\b", {"upgrading.md"}, id="earlier releases"),
+    pytest.param(r"(?<![\d.])0\.[12]\.0\b", {"upgrading.md", "release-notes.md"}, id="earlier releases"),
     pytest.param("ssh-node", {"configuration.md", "verification.md"}, id="ssh-node"),
     pytest.param(r"\bpg\d\b(?!-)|--username replicator\b", {"manual.md"}, id="names of the set-up by hand")])
 def test_guides_are_for_present_hosts_from_init(words, allowed):
