@@ -52,7 +52,7 @@ def test_repair_of_a_standby(lab):
     check_output(*outputs("repair.md", "Its files are damaged"), db1.run(*blocks("repair.md", "Its files are damaged")))
     check_repaired()
     db3.run(f"systemctl stop {db3.unit}; rm -r {db3.data}")
-    db3.run(adapt(*blocks("repair.md", "Its disk was replaced"), {"15": NEWEST}))
+    db3.run(adapt(*blocks("repair.md", "Its disk was replaced"), {"18": NEWEST}))
     check_repaired()
     wait_for(lambda: len(db1.status()["rule"]["names"]) == 2, "db3 is synchronous", every=0.5)
     site.wait_healthy(can_fail_over=True)

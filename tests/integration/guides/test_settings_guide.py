@@ -34,7 +34,8 @@ def change_with_a_restart(site):
 
 
 def add_and_remove_a_rule(site):
-    add, remove = blocks("settings.md", "Add or remove a rule")
+    add, = blocks("access.md", "Admit an application")
+    remove, = blocks("access.md", "Remove a rule")
     for command, count in (add, 1), (remove, 0):
         site.machines[0].run(command)
         for machine in site.machines:
