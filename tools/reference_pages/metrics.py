@@ -60,9 +60,9 @@ def alert_table(rules: str) -> str:
         text = " ".join(match[2].split()) if match else ""
         return re.sub(r"\{\{ \$labels\.(\w+) \}\}", lambda label: label[1].upper(), text)
 
-    return table(("alert", "severity", "after", "meaning", "what to do"), [
+    return table(("alert", "severity", "after", "meaning"), [
         (f"`{rule.split()[0]}`", re.findall(r"severity: (\w+)", rule)[0], value(rule, "for") or "at once",
-         value(rule, "summary") + ".", value(rule, "description")) for rule in rules.split("- alert: ")[1:]])
+         value(rule, "summary") + ".") for rule in rules.split("- alert: ")[1:]])
 
 
 def update(page: str, sources: dict[str, str]) -> str:
