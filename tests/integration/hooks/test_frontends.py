@@ -1,9 +1,7 @@
 """The hooks for what stands in front, against the real programs: PgBouncer, HAProxy, and the small ones."""
 import concurrent.futures
 import contextlib
-import http.server
 import itertools
-import json
 import os
 import pathlib
 import signal
@@ -300,35 +298,6 @@ def test_vip_moves_with_the_primary(trio, front, address):
     assert run(pg3.host, hook, "fence", 3, pg1, PGREGENT_NODE_HOST=pg2.address) == 0
     with pytest.raises(psycopg2.OperationalError):
         who()
-
-
-def test_notify_webhook_posts_json(trio):
-    received = []
-
-    class Receiver(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):  # pylint: disable=invalid-name
-            received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(200 if self.path == "/good" else 500)
-            self.end_headers()
-
-        def log_message(self, *_):  # pylint: disable=arguments-differ
-            """Not into the test's output."""
-
-    pg1, _, _ = trio
-    hook = {"command": frontends.SCRIPTS / "notify-webhook", "env": {}}
-    with pg1.host.network():
-        server = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
-    with server, concurrent.futures.ThreadPoolExecutor() as threads:
-        threads.submit(server.serve_forever)
-        url = f"http://127.0.0.1:{server.server_port}"
-        try:
-            assert run(pg1.host, hook, "notify", 7, pg1, WEBHOOK_URL=f"{url}/good",
-                       PGREGENT_NEWS='pg2 needs a rejoin: role "x\\y"\nis missing') == 0
-            assert run(pg1.host, hook, "notify", 7, pg1, WEBHOOK_URL=f"{url}/bad") == 1
-        finally:
-            server.shutdown()
-    assert received[0] == {"text": 'PostgreSQL cluster main: pg2 needs a rejoin: role "x\\y" is missing',
-                           "event": "notify", "status": None}
 
 
 def test_fence_agents_get_their_options(trio, front):

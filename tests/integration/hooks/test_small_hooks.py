@@ -55,7 +55,7 @@ def test_notify_webhook_needs_a_2xx_answer_and_keeps_text_as_text(trio, front):
 
     with front.network():
         server = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
-    url, news = f"http://127.0.0.1:{server.server_port}", 'paused: ", "event": "x\\ & $(id) `id` café '
+    url, news = f"http://127.0.0.1:{server.server_port}", 'paused: ", "event": "x\\ & $(id)\n`id` café '
     hook = Hook(front, "notify-webhook", {"WEBHOOK_URL": f"{url}/204?a[]={{b}}"})
     with server, concurrent.futures.ThreadPoolExecutor() as threads:
         threads.submit(server.serve_forever)
@@ -63,9 +63,12 @@ def test_notify_webhook_needs_a_2xx_answer_and_keeps_text_as_text(trio, front):
             assert (hook("check", 1, trio[0]), received) == ("", [])
             hook("notify", 1, trio[0], PGREGENT_NEWS=news + "\udcc3")  # Truncated inside a character.
             output = hook("notify", 1, trio[0], expect=1, WEBHOOK_URL=f"{url}/308/SECRET")
+            hook("notify", 1, trio[0], expect=1, WEBHOOK_URL=f"{url}/500")
+            hook("notify", 1, trio[0], WEBHOOK_URL=f"{url}/200")
         finally:
             server.shutdown()
-    assert received[0] == {"text": f"PostgreSQL cluster main: {news}", "event": "notify", "status": None}
+    line = news.replace("\n", " ")
+    assert received[0] == {"text": f"PostgreSQL cluster main: {line}", "event": "notify", "status": None}
     assert "redirect" in output and "SECRET" not in output
     for wrong in ("", "ftp://127.0.0.1/", "http://127.0.0.1/a b"):
         assert "WEBHOOK_URL" in hook("check", 1, trio[0], expect=2, WEBHOOK_URL=wrong)
