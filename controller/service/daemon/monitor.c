@@ -19,8 +19,9 @@
 enum {
     NODES_EVERY_MS = 10000,
     NODES_PER_CLUSTER_MS = 900, /* A larger group checks each cluster less often. */
+    FOLLOWER_EVERY_MS = 60000,  /* The leader's result is the one in use, and a new leader checks at once. */
     HOOKS_EVERY_MS = 15000,
-    /* While the cluster is at rest. The leader's result is the one in use, and a new leader checks at once. */
+    /* While the cluster is at rest. */
     NODES_REST_MS = 120000,
     FOLLOWER_REST_MS = 300000,
     HOOKS_REST_MS = 300000,
@@ -36,9 +37,8 @@ enum {
     /* So late, a check runs even without the primary, or while another cluster fails over. */
     WITHOUT_PRIMARY_MS = 20000,
     OVERDUE_MS = 35000,
-    PEER_LEEWAY_MS =
-        HOOKS_EVERY_MS,      /* The other controllers are asked only for what they have put off at rest. */
-    CLIENTS_FIRST_MS = 1500, /* After a recovery, while the pools of the new primary fill. */
+    PEER_LEEWAY_MS = HOOKS_EVERY_MS, /* `status` asks the other controllers only if their word is older. */
+    CLIENTS_FIRST_MS = 1500,         /* After a recovery, while the pools of the new primary fill. */
 };
 
 /* One of the two periodic checks of a cluster. */
@@ -132,15 +132,17 @@ static void tell_peers(const struct watch *watch, bool asks)
     }
     char text[READINESS_TEXT_SIZE]; /* For earlier releases. */
     (void)text_format(text, sizeof text, "%s%s%s", kept.message, kept.hint[0] == '\0' ? "" : ". ", kept.hint);
+    const uint64_t taken_ms = watch->nodes.measurement.taken_ms; /* The hooks are checked more often. */
+    const json_int_t age_ms = taken_ms == 0 ? 0 : (json_int_t)(clock_now_ms() - taken_ms);
     struct raftlog_status raft;
     raftlog_status(options->membership->raftlog, &raft);
     for (unsigned i = 0; i < raft.n_peers; i++) {
         (void)peers_send(options->peers, raft.peers[i].member.id,
-                         json_pack("{s:s, s:b, s:s, s:b, s:o, s:s, s:o}", "kind", "check-report", "asks",
+                         json_pack("{s:s, s:b, s:s, s:b, s:o, s:s, s:o, s:I}", "kind", "check-report", "asks",
                                    asks, "cluster", watch->cluster, "blocks", blocks, "text",
                                    fields_encode_text(text, sizeof text), "node",
                                    finding == NULL ? "" : finding->node, "problem",
-                                   problem_encode(problem_borrow(&kept))));
+                                   problem_encode(problem_borrow(&kept)), "age_ms", age_ms));
     }
 }
 
@@ -162,6 +164,8 @@ void monitor_take(struct monitor *monitor, uint32_t from_id, const json_t *json)
     report->from_id = from_id;
     measurement_begin(&report->measurement);
     measurement_end(&report->measurement, true);
+    const uint64_t age_ms = json_count_at(json, "age_ms");
+    report->measurement.taken_ms -= age_ms < report->measurement.taken_ms ? age_ms : 0;
     report->measurement.grace_ms = GRACE_MS;
     if (json_is_true(json_object_get(json, "asks"))) {
         monitor_hurry(monitor, cluster);
@@ -381,7 +385,7 @@ static void attend(struct watch *watch, const struct core *core)
         core->record.version != watch->version || nodes != watch->checked || streaming != watch->streaming;
     const uint64_t quiet_ms = health_quiet_ms(options->health, core->cluster);
     uint64_t every_ms = (uint64_t)options->clusters->n_cores * NODES_PER_CLUSTER_MS;
-    every_ms = every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
+    every_ms = !core->leads ? FOLLOWER_EVERY_MS : every_ms < NODES_EVERY_MS ? NODES_EVERY_MS : every_ms;
     if (is_due(&watch->nodes, every_ms, quiet_ms, core->leads ? NODES_REST_MS : FOLLOWER_REST_MS) &&
         (is_primary_up(core) || (is_late(watch, WITHOUT_PRIMARY_MS) && nodes != 0)) &&
         start_job(&watch->nodes, &monitor->nodes, core)) {
