@@ -237,7 +237,8 @@ static void settle(struct raftlog *r)
         if (deadline == UINT64_MAX) {
             (void)uv_timer_stop(&r->timer);
         } else {
-            (void)uv_timer_start(&r->timer, on_timer, deadline > now ? deadline - now : 0, 0);
+            /* The loop's clock is rounded too. A timer that fires a moment early costs a second wake-up. */
+            (void)uv_timer_start(&r->timer, on_timer, deadline > now ? deadline - now + 1 : 0, 0);
         }
     }
 }
