@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "cluster/full_disk.h"
 
+enum { LOOKS_PER_LISTING = 5 }; /* Listing the tablespaces costs more than the rest of a look. */
+
 struct space {
     bool is_known;
     uint64_t free_bytes, total_bytes;
@@ -45,7 +47,7 @@ static void watch(void *unused)
 {
     char data[PATH_SIZE_MAX];
     (void)unused;
-    for (;; uv_sleep(FULL_DISK_LOOK_MS)) {
+    for (unsigned looks = 0;; looks++, uv_sleep(FULL_DISK_LOOK_MS)) {
         uv_mutex_lock(&shared.lock);
         (void)memcpy(data, shared.data, sizeof data);
         struct disks disks = shared.disks;
@@ -59,7 +61,9 @@ static void watch(void *unused)
         uv_mutex_lock(&shared.lock);
         shared.disks = disks;
         uv_mutex_unlock(&shared.lock);
-        places_remember(data, shared.state_dir);
+        if (looks % LOOKS_PER_LISTING == 0) {
+            places_remember(data, shared.state_dir);
+        }
     }
 }
 
