@@ -79,7 +79,7 @@ insist_on_end_of_lease() {
 
 # Call it with the lock held, before PAUSE. WATCHDOG returns when it has done its part.
 take_lease() { # LIMIT_MS WATCHDOG
-    token=$BASHPID-$RANDOM$RANDOM
+    token=$2-$BASHPID-$RANDOM$RANDOM
     read_clock
     expiry_ms=$((now_ms + $1))
     echo "$token" >"$state.lease"
@@ -158,6 +158,13 @@ start_wildcard_pauses() { # PROCESS
     held+=("${names[@]}")
     record_pauses "${names[@]}"
     start_pauses "$1" "${names[@]}"
+}
+
+# After a RESUME, with the lock held. The watchdog then undoes any PAUSE of its own that has arrived too late.
+end_hold() {
+    local holder=''
+    read -r holder 2>/dev/null <"$state.lease" || :
+    [[ $holder != watch_hold-* ]] || : >"$state.lease"
 }
 
 # Pauses without the lock, so that `switch` never waits for it. A PAUSE may therefore arrive after the RESUME of

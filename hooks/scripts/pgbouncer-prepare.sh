@@ -95,18 +95,24 @@ switch_processes() {
     done
 }
 
-# The resumed clients need the processors for their logins, and other clusters may need the lock.
-make_way_for_clients() {
+# The resumed clients need the processors for their logins, and other clusters may need the lock. On a busy host, where
+# the switch itself was slow, they need longer.
+make_way_for_clients() { # EVENT_MS
+    local ms most_ms=$((patience_ms < 999 ? patience_ms : 999)) seconds
     echo "$PGREGENT_EPOCH" >"$state.moved.epoch" # So that no late pause comes in between.
+    end_hold
     exec 9<&- 8<> <(:)
-    read -rt 0.1 -u 8 || :
+    read_clock
+    ms=$((4 * (now_ms - $1) < most_ms ? 4 * (now_ms - $1) : most_ms))
+    printf -v seconds '0.%03d' $((ms > 100 ? ms : 100))
+    read -rt "$seconds" -u 8 || :
     serve_epoch "$state.epoch" later
     refresh_databases
 }
 
 # Moves the clients with as few processes as it can. `route` then verifies that, and does whatever is missing.
 prepare_switch() {
-    local process staged_text
+    local process staged_text event_ms
     staged=$state.staged.$BASHPID
     for process in "${processes[@]}"; do
         open_session "$process"
@@ -117,12 +123,12 @@ prepare_switch() {
 
     await_event
     set_deadline
-    resumes=true
+    event_ms=$now_ms resumes=true
     trap abandon_route EXIT
     serve_epoch "$state.epoch" later
     refresh_databases
     install_routes
     switch_processes
-    ((${#switched[@]} < ${#processes[@]})) || make_way_for_clients
+    ((${#switched[@]} < ${#processes[@]})) || make_way_for_clients "$event_ms"
     route
 }

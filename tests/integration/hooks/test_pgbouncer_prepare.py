@@ -1,6 +1,8 @@
 """The pgbouncer hook's event `prepare`: it changes nothing, and notices what has changed when the real event comes."""
 import concurrent.futures
+import os
 import shutil
+import signal
 
 import pytest
 
@@ -119,6 +121,31 @@ def test_switch_notices_what_has_changed_during_its_wait(trio, front):
     assert list_paused(pooler) == {"app", "new"}
     switch.proceed()
     assert (set(routes(pooler).values()), list_paused(pooler)) == ({pg1.address}, set())
+
+
+def test_a_late_pause_of_the_hold_ends_before_the_switch_does(trio, front):
+    """On a busy host, a session of the hold sends its PAUSE after the RESUME."""
+    pooler, hook = start(front, trio)
+    hook("hold", 2, trio[0], PGREGENT_FAILOVER=1)
+    wait_for(lambda: list_paused(pooler) == {"app"} and len(front.pids()) == 2, "only the hold's watchdog is left")
+    watchdog, = set(front.pids()) - {pooler.process.pid}
+    held = pooler.databases.with_name("held")
+    stand_in = held.with_name("ss")  # The switch calls it near its end.
+    stand_in.write_text(f"#!/bin/sh\n: >{held}; flock -u 9; while [ -e {held} ]; do sleep 0.01; done\n")
+    stand_in.chmod(0o755)
+    switch = Prepared(hook, "switch", 2, trio[1], PATH=f"{stand_in.parent}:/usr/bin")
+    os.kill(watchdog, signal.SIGSTOP)
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        done = threads.submit(switch.proceed)
+        wait_for(held.exists, "the switch has resumed the clients")
+        try:
+            pooler.console("PAUSE app")
+            os.kill(watchdog, signal.SIGCONT)
+            wait_for(lambda: list_paused(pooler) == set(), "the watchdog resumes the clients", timeout=10)
+        finally:
+            stand_in.unlink()
+            held.unlink()
+        done.result()
 
 
 def test_outdated_run_changes_nothing(trio, front):
