@@ -192,8 +192,10 @@ static void on_view(struct action *action, struct slot_view *view, struct slots_
     struct carried carried;
     struct slots_world world;
     build_world(cluster, record, &carried, &world);
-    if (ret_plan != NULL && cluster->may_change && record->rule_number == cluster->rule_number &&
-        record->paused == cluster->is_paused && world.views[node] != NULL) {
+    /* A copy that is made again now would not fit the mark that is being saved. */
+    if (ret_plan != NULL && cluster->may_change && !cluster->is_saving &&
+        record->rule_number == cluster->rule_number && record->paused == cluster->is_paused &&
+        world.views[node] != NULL) {
         slots_plan_make(&world, node, ret_plan);
         space_attachments(cluster, watch, ret_plan);
     }
