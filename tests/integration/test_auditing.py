@@ -123,6 +123,7 @@ def test_the_same_without_pgaudit_through_backups_a_failed_rotation_and_a_failov
 
 @pytest.mark.on_request
 @pytest.mark.own_version
+@pytest.mark.needs("release-0.4.0")
 def test_an_upgraded_cluster_becomes_quiet_and_an_operator_can_take_that_back(lab):
     site = Installation(lab, release="0.4.0", page=page_with({"log_statement": "all"} | PGAUDIT),
                         version=postgres.version())

@@ -134,6 +134,7 @@ def test_an_idle_cluster_keeps_others_from_taking_its_repository_over(lab):
     assert "still archives" in site.cli(f"restore --to latest {site.repo()} --force", expect=REFUSED)
 
 
+@pytest.mark.needs("release-0.4.0")
 def test_a_repository_of_release_0_4_0_restores_after_the_upgrade_and_on_new_hosts(lab):
     site = BackedUp(lab, release="0.4.0")
     site.set_up("--prove-every 0")

@@ -184,6 +184,7 @@ def test_harmful_rules_are_refused(lab):
 
 
 @pytest.mark.on_request
+@pytest.mark.needs("release-0.4.0")
 def test_rules_for_a_role_wait_for_the_upgrade(lab):
     site = Installation(lab, release="0.4.0")
     db1, db2, db3 = site.machines
