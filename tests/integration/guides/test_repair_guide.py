@@ -79,6 +79,7 @@ def test_repair_of_a_standby(lab):
     assert site.verdict().sound
 
 
+@pytest.mark.on_request
 def test_point_in_time_recovery(lab):
     backup = lab.directory / "backup"
     (backup / "wal").mkdir(parents=True)
