@@ -1,4 +1,4 @@
-"""`./dev test` itself: it must run every test in some turn, and report every way in which a job can fail."""
+"""`./dev test` itself: it must run the tests of what has changed, and report every way in which a job can fail."""
 import json
 import os
 import pathlib
@@ -14,8 +14,10 @@ TOOLS = pathlib.Path(__file__).resolve().parents[2] / "tools"
 sys.path.insert(0, str(TOOLS))
 
 import tidy_cache  # noqa: E402
-from testing import costs, turns  # noqa: E402
+from testing import ROOT, areas, changes, costs, suites  # noqa: E402
 from testing.jobs import Cost, Job, Kind  # noqa: E402
+from testing.record import Record  # noqa: E402
+from testing.results import Count  # noqa: E402
 from testing.schedule import has_room  # noqa: E402
 
 # In a process of its own, because a schedule reaps all children.
@@ -30,16 +32,60 @@ print(plan.counts["tests"])
 """
 
 
+@pytest.fixture(name="on_request", scope="module")
+def fixture_on_request():
+    return [job for name in suites.ON_REQUEST for job in suites.SUITES[name].jobs(())]
+
+
+def choose(jobs, *paths, tests=(), seed="1", minutes=changes.MINUTES):
+    return changes.select(jobs, changes.Change(list(paths), set(tests)), seed, minutes)
+
+
 @pytest.mark.parametrize("seed", range(3))
-def test_each_part_is_in_exactly_one_turn(monkeypatch, seed):
+def test_the_choice_fits_its_time_and_has_each_part_once(monkeypatch, seed):
     draw = random.Random(seed)
     jobs = [Job(f"job{number}", [], draw.choice(list(Kind)), parts=[[str(part)] for part in range(draw.randrange(5))])
             for number in range(80)]
     recorded = {job.name: Cost(draw.randrange(300), draw.randrange(300)) for job in jobs[:60]}
     monkeypatch.setattr(costs, "recorded", lambda: recorded)
-    chosen = [(job.name, part) for turn in range(1, turns.TURNS + 1)
-              for job in turns.select(draw.sample(jobs, len(jobs)), turn) for part in job.parts]
-    assert sorted(chosen) == sorted((job.name, part) for job in jobs for part in job.parts or [[]])
+    assert {job.name: job.parts for job in choose(jobs, minutes=1e6)} == {job.name: job.parts or [[]] for job in jobs}
+    chosen, whole = choose(jobs, minutes=10), {job.name: job for job in jobs}
+    assert 570 < sum(changes.Piece(whole[job.name], part).seconds for job in chosen for part in job.parts) <= 600
+    assert choose(draw.sample(jobs, len(jobs)), minutes=10) == chosen != choose(jobs, seed="2", minutes=10)
+
+
+def test_every_source_and_every_test_on_request_has_an_area(on_request):
+    sources = changes.git("ls-files", "*.[ch]", ":!tests", ":!bench").split()
+    known = [areas.PROOFS, *areas.AREAS.values()]
+    assert [path for path in sources if not any(area.has_source(path) for area in known)] == []
+    assert [job.name for job in on_request if not any(area.has_job(job) for area in known)] == []
+
+
+def test_a_change_meets_its_own_tests(on_request):
+    def modules(jobs):
+        return {job.name.partition("+")[0] for job in jobs}
+
+    everything = [str(path.relative_to(ROOT)) for path in (ROOT / "agent").rglob("*.c")]
+    assert {"model", "mutants"} <= modules(choose(on_request, *everything, "controller/core/choice.c"))
+    chosen = modules(choose(on_request, "agent/upgrade/convert.c", "setup/patroni/keys.c", minutes=3))
+    assert {"test_major_upgrade", "test_major_upgrade_faults"} & chosen
+    function = "test_host_of_the_primary_is_lost"
+    chosen = choose(on_request, "tests/integration/test_major_upgrade_faults.py", tests=[function], minutes=2)
+    assert sum(function in test for job in chosen for part in job.parts for test in part) == 2
+
+
+def test_a_continued_run_repeats_what_has_not_passed(tmp_path):
+    path, jobs = tmp_path / "all.tsv", {"passes", "fails", "skipped", "interrupted"}
+    record = Record(False, jobs | {"removed"}, path)
+    for job, count in {"passes": Count(2), "fails": Count(1, ["a"]), "skipped": Count(skipped=[("needs root", "b")]),
+                       "removed": Count(5)}.items():
+        record.enter(job, count)
+    record = Record(True, jobs, path)
+    assert [job for job in jobs if record.has_passed(job)] == ["passes"]
+    record.enter("fails", Count(2))
+    assert str(Record(True, jobs, path)) == "all.tsv has 3 of 4 jobs: 4 passed, 0 failed, 1 skipped"
+    assert Record(True, jobs, path).rows["fails"].failed_runs == 1
+    assert not Record(False, jobs, path).has_passed("passes")
 
 
 @pytest.mark.parametrize("preparation, tests, summary", [
@@ -84,4 +130,5 @@ def test_the_command_after_a_failure_selects_the_same_jobs(monkeypatch):
     arguments = runner["parse_arguments"]()
     failed = runner["select_jobs"](arguments)[1:]
     monkeypatch.setattr(sys, "argv", shlex.split(runner["command_to_repeat"](arguments, failed))[1:])
-    assert failed and runner["select_jobs"](runner["parse_arguments"]()) == failed
+    arguments = runner["parse_arguments"]()
+    assert failed and runner["narrow"](runner["select_jobs"](arguments), arguments, None) == failed

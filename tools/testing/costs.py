@@ -1,4 +1,4 @@
-"""tests/seconds.tsv: what each job took. It decides the order of jobs, how many run at once, and the turns."""
+"""tests/seconds.tsv: what each job took. It decides their order, how many run at once, and what CI has time for."""
 import functools
 
 from testing import ROOT
@@ -22,3 +22,8 @@ def expected(name: str) -> Cost:
 def tabulate(costs: dict[str, Cost]) -> str:
     return HEADER + "".join(f"{name}\t{cost.seconds:.0f}\t{cost.processor_seconds:.0f}\n"
                             for name, cost in sorted(costs.items()))
+
+
+def update(name: str, cost: Cost) -> None:
+    recorded()[name] = cost
+    TABLE.write_text(tabulate(recorded()))

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import tempfile
 import time
+from typing import Callable
 
 from testing import IS_ROOT, ROOT, costs
 from testing.jobs import Cost, Job, Kind
@@ -61,8 +62,10 @@ class Schedule:
         self.costs: dict[str, Cost] = {}
         self.exported: dict[str, str] = {}
         self._running: dict[int, Running] = {}
+        self._on_end: Callable[[Job], None]
 
-    def run(self, jobs: list[Job]) -> None:
+    def run(self, jobs: list[Job], on_end: Callable[[Job], None] = lambda _job: None) -> None:
+        self._on_end = on_end
         waiting = sorted((job for job in jobs if job.name not in self.counts), key=urgency)
         try:
             while waiting or self._running:
@@ -91,6 +94,8 @@ class Schedule:
             self._running[running.process.pid] = running
         else:
             return False
+        if job.name in self.counts:
+            self._on_end(job)
         return True
 
     def _reap(self) -> None:
@@ -111,6 +116,7 @@ class Schedule:
               f"{cost.seconds:4.0f} s, processor {cost.processor_seconds:3.0f} s", flush=True)
         if count.failed:
             print(output, flush=True)
+        self._on_end(job)
 
     def _interrupt(self) -> None:
         for pid in self._running:

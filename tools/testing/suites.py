@@ -92,13 +92,13 @@ SUITES = dict([
 ])
 
 ALWAYS = ("lint", "unit", "sim", "disk", "jepsen-checker", "integration", "every-version", "jepsen")
-IN_TURNS = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "model", "conditions",
-            "mutants", "fuzz")
+ON_REQUEST = ("integration-request", "versions", "frontends", "jepsen-request", "valgrind", "model", "conditions",
+              "mutants", "fuzz")
 SEARCHES = ("sim-fresh", "fuzz-fresh")  # They draw new seeds, so a second run would not repeat a failure.
-TURN = "turn"
+CHANGED = "changed"
 PLANS = {
     "quick": ("unit", "main"),
-    "ci": (*ALWAYS, TURN),
-    "request": (*IN_TURNS, *SEARCHES),
-    "all": (*ALWAYS, *IN_TURNS, *SEARCHES),
+    "ci": (*ALWAYS, CHANGED),
+    "request": (*ON_REQUEST, *SEARCHES),
+    "all": (*ALWAYS, *ON_REQUEST, *SEARCHES),
 }
