@@ -1,5 +1,6 @@
 #include "base/passfile_json.h"
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 
 json_t *passfile_encode(const struct passfile *passfile)
@@ -16,11 +17,8 @@ json_t *passfile_encode(const struct passfile *passfile)
 
 void passfile_decode(const json_t *json, struct passfile *ret_passfile)
 {
-    const json_t *spare;
-    size_t i;
     *ret_passfile = (struct passfile){0};
-    json_array_foreach(json_object_get(json, "spares"), i, spare)
-    {
+    JSON_EACH (spare, json_object_get(json, "spares")) {
         passfile_add(ret_passfile, json_integer_value(json_object_get(spare, "generation")),
                      json_text_at(spare, "password"), json_text_at(spare, "companion"));
     }

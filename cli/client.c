@@ -285,11 +285,9 @@ static bool knows_no_leader(const struct reply *reply)
 /* Only the leader knows how far the others are behind. Another controller answers by itself if the leader is slow. */
 static bool is_view_of_follower(const struct reply *reply)
 {
-    const json_t *view = view_in(reply->json), *item;
+    const json_t *view = view_in(reply->json);
     bool is = reply->exit_code == EXIT_DONE && json_array_size(json_object_get(view, "controllers")) > 1;
-    size_t i;
-    json_array_foreach(json_object_get(view, "controllers"), i, item)
-    {
+    JSON_EACH (item, json_object_get(view, "controllers")) {
         is &= json_is_null(json_object_get(item, "behind"));
     }
     return is;
@@ -298,10 +296,8 @@ static bool is_view_of_follower(const struct reply *reply)
 /* A controller that is cut off from the leader may reach one that is not. That one is asked next. */
 static void learn_endpoints(struct cli *cli, const json_t *answer)
 {
-    const json_t *view = view_in(answer), *item;
-    size_t i;
-    json_array_foreach(json_object_get(view, "controllers"), i, item)
-    {
+    const json_t *view = view_in(answer);
+    JSON_EACH (item, json_object_get(view, "controllers")) {
         bool is_new = cli->learns_endpoints && is_set(item, "up") && cli->n_endpoints < ENDPOINTS_MAX;
         for (unsigned n = 0; n < cli->n_endpoints; n++) {
             is_new &= strcmp(cli->endpoints[n], text_of(item, "api")) != 0;

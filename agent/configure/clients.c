@@ -11,6 +11,7 @@
 #include "agent/local_pooler.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"
@@ -95,12 +96,9 @@ static void read_pool_settings(struct job *job, struct pool_settings *settings)
 static void check_pools(struct review *review, const json_t *parameters)
 {
     char fault[PHRASE_SIZE];
-    const json_t *change;
-    size_t i;
     read_pool_settings(review->job, &review->before.pools);
     review->after.pools = review->before.pools;
-    json_array_foreach(json_object_get(review->job->result, "changes"), i, change)
-    {
+    JSON_EACH (change, json_object_get(review->job->result, "changes")) {
         const char *name = json_text_at(change, "name"), *to = json_text_at(change, "to");
         const bool is_declared = json_object_get(parameters, name) != NULL;
         if (starts_with(name, POOL_PREFIX)) {

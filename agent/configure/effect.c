@@ -7,6 +7,7 @@
 #include "agent/settings.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/pg_blocking.h"
 #include "cluster/declaration.h"
@@ -134,8 +135,7 @@ json_t *effect_list_changes(struct job *job, json_t *names, const char *const *o
 json_t *effect_list_pending(const json_t *changes)
 {
     json_t *names = NULL;
-    for (size_t i = 0; i < json_array_size(changes); i++) {
-        const json_t *change = json_array_get(changes, i);
+    JSON_EACH (change, changes) {
         if (json_is_true(json_object_get(change, "restart"))) {
             names = names != NULL ? names : json_array();
             (void)json_array_append(names, json_object_get(change, "name"));

@@ -11,6 +11,7 @@
 #include "agent/local_pooler.h"
 #include "agent/pooler/console.h"
 #include "base/clock.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 
 enum { RETRY_MS = 1000, ORPHAN_MS = 300000 };
@@ -117,10 +118,7 @@ static bool run_record(const json_t *note)
     const uint64_t began_ms = clock_now_ms();
     PGconn *conn = PQconnectdbParams(keys, values, 1);
     const bool is_down = PQstatus(conn) != CONNECTION_OK && clock_now_ms() - began_ms < RETRY_MS;
-    size_t i;
-    const json_t *command;
-    json_array_foreach(json_object_get(note, "commands"), i, command)
-    {
+    JSON_EACH (command, json_object_get(note, "commands")) {
         if (json_is_string(command) && !path_exists(json_text_at(note, "unless"))) {
             PQclear(PQexec(conn, json_string_value(command)));
         }

@@ -30,12 +30,10 @@ static bool plan_admit(struct setup *setup)
 /* Each agent hears of it within a second. A standby that refuses this host could not be the source of its copy. */
 static void await_standbys(const struct setup *setup)
 {
-    json_t *cluster = NULL, *node;
+    json_t *cluster = NULL;
     uint64_t start_ms = clock_now_ms();
-    size_t i;
     (void)api_ask(setup->data, cluster_target(setup, ""), NULL, &cluster, NULL);
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         struct setup other = *setup;
         bool is_due = is_set(node, "streaming") && strcmp(text_of(node, "site"), setup->host.site) == 0;
         other.primary_host = text_of(node, "host");
@@ -88,14 +86,12 @@ static int read_hosts(const struct setup *setup, json_t **ret_hosts, struct erro
 /* Until it is a node, because another host may be admitted while this one copies the primary. */
 static bool plan_hosts(struct setup *setup)
 {
-    json_t *hosts, *host, *names = keep_json(json_object());
-    size_t i;
+    json_t *hosts, *names = keep_json(json_object());
     if (setup->host.is_founder || setup_has_done(setup, node_step.name)) {
         return false;
     }
     (void)read_hosts(setup, &hosts, NULL);
-    json_array_foreach(hosts, i, host)
-    {
+    JSON_EACH (host, hosts) {
         (void)json_object_set(names, text_of(host, "name"), is_set(host, "admitted") ? json_true() : NULL);
     }
     (void)json_object_set(names, setup->bundle.name, setup->host.needs_admission ? json_true() : NULL);

@@ -39,14 +39,12 @@ static bool is_fit(const json_t *node)
 /* NULL: the primary is as near as any fit standby. */
 static const json_t *choose_standby(const struct setup *setup, const json_t *cluster)
 {
-    const json_t *primary = find_named(cluster, "nodes", text_of(cluster, "primary")), *chosen = NULL, *node;
-    size_t i;
+    const json_t *primary = find_named(cluster, "nodes", text_of(cluster, "primary")), *chosen = NULL;
     if (*setup->host.site == '\0' || primary == NULL ||
         strcmp(text_of(primary, "site"), setup->host.site) == 0) {
         return NULL;
     }
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         /* Rather one whose disk no commit waits for. */
         if (strcmp(text_of(node, "site"), setup->host.site) == 0 && is_fit(node) &&
             (chosen == NULL || (is_set(chosen, "sync") && !is_set(node, "sync")))) {

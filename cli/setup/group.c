@@ -13,15 +13,13 @@ enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
 
 void survey_peers(struct setup *setup)
 {
-    json_t *group, *controller;
-    size_t i;
+    json_t *group;
     if ((setup->host.is_founder && !setup_has_done(setup, controller_step.name)) ||
         api_ask(setup->data, "/v1/controllers", NULL, &group, NULL) != ERR_OK) {
         return;
     }
     setup->peers = PEERS_CURRENT;
-    json_array_foreach(json_object_get(group, "controllers"), i, controller)
-    {
+    JSON_EACH (controller, json_object_get(group, "controllers")) {
         if (number_of(group, "format") <= FORMAT_OF_0_2_0 &&
             number_of(controller, "format") <= FORMAT_OF_0_2_0 &&
             strcmp(text_of(controller, "name"), setup->bundle.name) != 0) {

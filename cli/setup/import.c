@@ -35,10 +35,8 @@ static int inherit(struct setup *setup, struct error *err)
 
 static json_t *index_nodes(const json_t *cluster)
 {
-    json_t *index = keep_json(json_object()), *node;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    json_t *index = keep_json(json_object());
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         (void)json_object_set(index, text_of(node, "host"), json_object_get(node, "name"));
         (void)json_object_set(index, text_of(node, "name"), json_object_get(node, "name"));
     }
@@ -108,10 +106,7 @@ static int propose(struct setup *setup, int64_t *ret_version, struct error *err)
 
 static const json_t *find_version(const json_t *answer, int64_t version)
 {
-    const json_t *entry;
-    size_t i;
-    json_array_foreach(json_object_get(answer, "history"), i, entry)
-    {
+    JSON_EACH (entry, json_object_get(answer, "history")) {
         if (number_of(entry, "version") == version) {
             return entry;
         }

@@ -53,8 +53,6 @@ static int ask_group(struct cli *cli, struct setup *setup, struct survey *survey
 static void ask_controllers(struct cli *cli, struct leave *leave, struct survey *survey)
 {
     const struct bundle *bundle = &leave->setup.bundle;
-    json_t *cluster;
-    size_t i;
     *survey = (struct survey){0};
     if (!leave->has_state || !path_exists(TLS_DIR "/operator.key")) {
         (void)error_set(&survey->trouble, ERR_UNKNOWN, "this host has no certificate for them");
@@ -67,8 +65,7 @@ static void ask_controllers(struct cli *cli, struct leave *leave, struct survey 
     if (api_read(cli, "/v1/clusters", &survey->clusters, &survey->trouble) != ERR_OK) {
         return;
     }
-    json_array_foreach(survey->clusters, i, cluster)
-    {
+    JSON_EACH (cluster, survey->clusters) {
         survey->cluster =
             strcmp(text_of(cluster, "cluster"), bundle->cluster) == 0 ? cluster : survey->cluster;
     }
@@ -105,10 +102,8 @@ static bool is_last_node(const struct survey *survey)
 
 static int check_group(const struct leave *leave, const struct survey *survey, struct error *err)
 {
-    const json_t *controller;
-    size_t i, n_others = 0, n_up = 0;
-    json_array_foreach(json_object_get(survey->group, "controllers"), i, controller)
-    {
+    size_t n_others = 0, n_up = 0;
+    JSON_EACH (controller, json_object_get(survey->group, "controllers")) {
         bool is_other = strcmp(text_of(controller, "name"), leave->setup.bundle.name) != 0;
         n_others += is_other;
         n_up += is_other && controller_is_up(controller);
@@ -154,11 +149,8 @@ static bool is_passed_over_for_its_site(const json_t *cluster, const json_t *nod
 static int check_standby(struct cli *cli, struct setup *setup, const json_t *cluster, struct error *err)
 {
     const char *name = setup->bundle.cluster;
-    const json_t *node;
-    size_t i;
     int64_t n_others = 0, n_able = 0;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         bool is_other = strcmp(text_of(node, "name"), setup->bundle.name) != 0 &&
                         strcmp(text_of(node, "name"), text_of(cluster, "primary")) != 0 &&
                         !is_passed_over_for_its_site(cluster, node);

@@ -21,14 +21,12 @@ enum { LOAD_MS = 20000, RECOVERY_MS = 60000 };
 /* From here on this process refuses revoked certificates too. Release 0.2.0 has no list. */
 static int read_revocations(struct cli *cli, struct error *err)
 {
-    json_t *answer, *list = keep_json(json_object()), *item;
-    size_t i;
+    json_t *answer, *list = keep_json(json_object());
     int rv = api_read(cli, "/v1/revocations", &answer, err);
     if (rv != ERR_OK) {
         return rv == ERR_NOT_FOUND ? ERR_OK : rv;
     }
-    json_array_foreach(json_object_get(answer, "revocations"), i, item)
-    {
+    JSON_EACH (item, json_object_get(answer, "revocations")) {
         (void)json_object_set_new(list, text_of(item, "name"), json_integer(number_of(item, "issued_until")));
     }
     if (!revoked_is_list(list)) {
@@ -71,15 +69,13 @@ static int read_cluster(const struct rotation *rotation, const char *part, json_
 int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, struct error *err)
 {
     static const char port_key[] = " agent_port: ";
-    json_t *cluster, *spec, *hosts = keep_json(json_object()), *item;
-    size_t i;
+    json_t *cluster, *spec, *hosts = keep_json(json_object());
     int rv = read_cluster(rotation, "", &cluster, err);
     rv = rv == ERR_OK ? read_cluster(rotation, "/spec", &spec, err) : rv;
     if (rv != ERR_OK) {
         return rv;
     }
-    json_array_foreach(json_object_get(cluster, "nodes"), i, item)
-    {
+    JSON_EACH (item, json_object_get(cluster, "nodes")) {
         const char *name = text_of(item, "name");
         const char *line = spec_line(text_of(spec, "specification"), "nodes", name);
         const char *port = strstr(line, port_key);
@@ -91,8 +87,7 @@ int rotation_list_hosts(const struct rotation *rotation, json_t **ret_hosts, str
                                                     : strtol(port + strlen(port_key), NULL, 10)));
         }
     }
-    json_array_foreach(json_object_get(cluster, "controllers"), i, item)
-    {
+    JSON_EACH (item, json_object_get(cluster, "controllers")) {
         const char *name = text_of(item, "name");
         char address[HOST_SIZE];
         uint16_t port;

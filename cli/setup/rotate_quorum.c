@@ -47,10 +47,7 @@ static bool renew_if_expired(const struct rotation *rotation, const char *name, 
 /* A connection outlasts the certificates that opened it. So there may be a leader now, and none after the first reload. */
 static bool has_lasting_leader(const struct rotation *rotation, const json_t *group)
 {
-    const json_t *member;
-    size_t i;
-    json_array_foreach(json_object_get(group, "controllers"), i, member)
-    {
+    JSON_EACH (member, json_object_get(group, "controllers")) {
         struct tls_identity shown;
         if (is_set(member, "up") && rotation_look(rotation, member, true, &shown) &&
             shown.expiry_ms <= clock_wall_ms()) {
@@ -64,8 +61,7 @@ void rotation_restore_quorum(const struct rotation *rotation, const struct setup
 {
     struct cli *cli = rotation->cli;
     const char *own = host_and_port(setup->bundle.address, API_PORT);
-    json_t *group, *member;
-    size_t i;
+    json_t *group;
     int rv = api_ask(cli, "/v1/controllers", NULL, &group, NULL);
     if (!setup->host.is_controller || (rv == ERR_OK && has_lasting_leader(rotation, group))) {
         return;
@@ -80,8 +76,7 @@ void rotation_restore_quorum(const struct rotation *rotation, const struct setup
             rv = api_ask(cli, "/v1/controllers", NULL, &group, NULL);
         } while (rv != ERR_OK && pause_within(start_ms, RELOAD_MS));
     }
-    json_array_foreach(rv == ERR_OK ? json_object_get(group, "controllers") : NULL, i, member)
-    {
+    JSON_EACH (member, rv == ERR_OK ? json_object_get(group, "controllers") : NULL) {
         if (strcmp(text_of(member, "name"), rotation->name) != 0) {
             (void)renew_if_expired(&provisional, text_of(member, "name"), text_of(member, "api"));
         }

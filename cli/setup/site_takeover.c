@@ -75,13 +75,12 @@ static int check_host(const struct cli *cli, const struct setup *setup, struct e
 /* This controller may be the one that is cut off, or be in an election. */
 static int check_majority(struct cli *cli, const struct setup *setup, const json_t *group, struct error *err)
 {
-    const json_t *controllers = json_object_get(group, "controllers"), *controller;
+    const json_t *controllers = json_object_get(group, "controllers");
     const uint64_t timeout_ms = cli->timeout_ms;
     bool has_leader = *text_of(group, "leader") != '\0';
-    size_t i, n_voters = 0, n_answering = 0;
+    size_t n_voters = 0, n_answering = 0;
     cli->timeout_ms = timeout_ms != 0 ? timeout_ms : ANSWER_MS;
-    json_array_foreach(controllers, i, controller)
-    {
+    JSON_EACH (controller, controllers) {
         json_t *its;
         use_controller(cli, text_of(controller, "api"));
         n_voters += is_set(controller, "voter");
@@ -103,10 +102,7 @@ static int check_majority(struct cli *cli, const struct setup *setup, const json
 /* The status gives the verdict of a majority, and there is none. */
 static bool is_seen_down(const json_t *explanation, const char *controller, const char *node)
 {
-    const json_t *opinion;
-    size_t i;
-    json_array_foreach(json_object_get(explanation, "evidence"), i, opinion)
-    {
+    JSON_EACH (opinion, json_object_get(explanation, "evidence")) {
         if (strcmp(text_of(opinion, "controller"), controller) == 0 &&
             strcmp(text_of(opinion, "node"), node) == 0) {
             return strcmp(text_of(opinion, "health"), "down") == 0;
@@ -119,12 +115,9 @@ static bool is_seen_down(const json_t *explanation, const char *controller, cons
 static json_t *inspect_servers(struct setup *setup, const json_t *cluster)
 {
     json_t *servers = keep_json(json_object()), *server, *explanation;
-    const json_t *node;
     struct error why;
-    size_t i;
     (void)api_ask(setup->data, cluster_target(setup, "/explain"), NULL, &explanation, NULL);
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *name = text_of(node, "name");
         if (is_seen_down(explanation, setup->bundle.name, name)) {
             continue;
@@ -383,7 +376,6 @@ static void show_forecast(const struct setup *setup)
     struct table *table = table_new("NODE ROLE TIMELINE LSN");
     const char *silent = decided(setup, "silent"), *name;
     const json_t *item;
-    size_t i;
     json_object_foreach(json_object_get(decisions(setup), "servers"), name, item)
     {
         table_add(table, "%s", name);
@@ -399,9 +391,8 @@ static void show_forecast(const struct setup *setup)
         say_in(stdout, COLOR_RED, "\nAcknowledged commits may be lost:");
         say(" those that none of the servers above has received.\n"
             "If the other site still runs, whatever it commits from now on is lost too.\n");
-        json_array_foreach(json_object_get(decisions(setup), "doubts"), i, item)
-        {
-            say("  %s\n", json_string_value(item));
+        JSON_EACH (doubt, json_object_get(decisions(setup), "doubts")) {
+            say("  %s\n", json_string_value(doubt));
         }
         say("Power off the other site, or keep clients away from it.\n\n");
     } else {

@@ -23,14 +23,12 @@ enum { PROBES = 5, PROBE_EVERY_US = 200000, PATIENCE_MS = 30000 };
 
 static bool is_in_cluster(struct cli *cli, const struct setup *setup, const char *address)
 {
-    json_t *cluster = NULL, *node;
-    size_t i;
+    json_t *cluster = NULL;
     bool is_found = false;
     if (setup_has_done(setup, controller_step.name)) {
         (void)api_ask(cli, cluster_target(setup, ""), NULL, &cluster, NULL);
     }
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         is_found |=
             strcmp(text_of(json_object_get(json_object_get(node, "agent"), "vip"), "address"), address) == 0;
     }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/spec.h"
@@ -158,10 +159,7 @@ void put_text(json_t *object, const char *key, const char *value)
 
 json_t *find_named(const json_t *parent, const char *list, const char *name)
 {
-    json_t *item;
-    size_t i;
-    json_array_foreach(json_object_get(parent, list), i, item)
-    {
+    JSON_EACH (item, json_object_get(parent, list)) {
         if (strcmp(json_text_at(item, "name"), name) == 0) {
             return item;
         }

@@ -3,6 +3,7 @@
 #include <netdb.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/hba.h"
 #include "setup/files/login.h"
@@ -70,10 +71,8 @@ static int read_facts(struct comparison *it, struct error *err)
                                                  " AND address NOT IN ('all', 'samehost', 'samenet'))");
     it->user = setting(it, "user", unit_property("pgbouncer", "User"));
     (void)file_get_as(&account, setting(it, "auth_file", POOLER_USERS), &text, NULL);
-    json_t *users = login_read_users(text), *role;
-    size_t i;
-    json_array_foreach(it->roles, i, role)
-    {
+    json_t *users = login_read_users(text);
+    JSON_EACH (role, it->roles) {
         const char *name = json_text_at(role, "name");
         if (json_object_get(users, name) != NULL) {
             enum secret held = login_classify(name, json_text_at(users, name), json_text_at(role, "stored"));

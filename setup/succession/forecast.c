@@ -1,6 +1,7 @@
 /* What a takeover may lose. It errs on the side of doubt: controller/core/record_takeover.c has the exact rule. */
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/position.h"
 #include "setup/succession/succession.h"
@@ -57,12 +58,10 @@ static const json_t *find_best(const json_t *cluster, json_t *servers)
 /* Could the last known primary acknowledge a commit without a standby outside its site? */
 static bool has_weak_rule(const json_t *cluster)
 {
-    const json_t *rule = json_object_get(cluster, "rule"), *name;
+    const json_t *rule = json_object_get(cluster, "rule");
     const char *site = json_text_at(find_named(cluster, "nodes", json_text_at(cluster, "primary")), "site");
     bool is_weak = json_count_at(rule, "acks") == 0 || json_count_at(rule, "in_force") != 1;
-    size_t i;
-    json_array_foreach(json_object_get(rule, "names"), i, name)
-    {
+    JSON_EACH (name, json_object_get(rule, "names")) {
         is_weak |= !json_is_string(name) ||
                    says(find_named(cluster, "nodes", json_string_value(name)), "site", site);
     }
@@ -72,12 +71,10 @@ static bool has_weak_rule(const json_t *cluster)
 static void judge_silent(struct forecast *forecast, const json_t *cluster, const json_t *spec,
                          const json_t *servers)
 {
-    const json_t *durability = json_object_get(spec, "durability"), *node;
+    const json_t *durability = json_object_get(spec, "durability");
     const char *site = NULL;
     bool spans_sites = false;
-    size_t i;
-    json_array_foreach(json_object_get(cluster, "nodes"), i, node)
-    {
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *name = json_text_at(node, "name");
         const json_t *specified = find_named(spec, "nodes", name);
         bool is_bystander = says(specified, "sync", "false") && says(specified, "promote", "never") &&

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/hba.h"
@@ -29,11 +30,9 @@ static char *write_item(char *out, const char *item)
 /* Quotes stay only where they are needed, since pg_hba_file_rules does not tell "all" from all. */
 static void split_line(const char *line, struct names *fields)
 {
-    json_t *given = hba_split(line), *words;
+    json_t *given = hba_split(line);
     char *field = allocate(5 * strlen(line) + 1);
-    size_t i;
-    json_array_foreach(given, i, words)
-    {
+    JSON_EACH (words, given) {
         char *end = field;
         for (size_t k = 0; k < json_array_size(words); k++) {
             const char *item = json_string_value(json_array_get(words, k));

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/fields.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/declaration.h"
@@ -261,8 +262,7 @@ json_t *drift_adopt(const struct cluster_snapshot *cluster, const json_t *differ
     struct adoption adoption = {
         cluster, cluster->declaration != NULL ? json_deep_copy(cluster->declaration) : json_object(),
         json_array()};
-    for (size_t i = 0; i < json_array_size(differences); i++) {
-        const json_t *it = json_array_get(differences, i);
+    JSON_EACH (it, differences) {
         const char *kind = json_text_at(it, "kind"), *name = json_text_at(it, "name"),
                    *node = json_text_at(it, "node");
         const bool is_overridden = strcmp(kind, "overridden") == 0;

@@ -32,8 +32,7 @@ static struct summary summarize(const json_t *drift, const char *candidate, bool
 {
     const json_t *differences = json_object_get(drift, "differences");
     struct summary summary = {0};
-    for (size_t i = 0; i < json_array_size(differences); i++) {
-        const json_t *it = json_array_get(differences, i);
+    JSON_EACH (it, differences) {
         const bool is_overridden =
             json_text_is(it, "kind", "overridden") || json_text_is(it, "kind", "rule_of_role");
         if (is_reported(it) && is_overridden == wants_overridden &&
@@ -146,8 +145,7 @@ static void report_count(const json_t *drift, const char *node, struct reconcile
 {
     const json_t *differences = json_object_get(drift, "differences");
     unsigned n = 0;
-    for (size_t i = 0; i < json_array_size(differences); i++) {
-        const json_t *it = json_array_get(differences, i);
+    JSON_EACH (it, differences) {
         n += is_reported(it) && strcmp(json_text_at(it, "node"), node) == 0;
     }
     report_gauge(

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/core/schema.h"
@@ -194,10 +195,7 @@ static void take_answer(struct preflight *it, uint32_t from_id, const json_t *fi
     if (from == it->n_asked) {
         return;
     }
-    size_t i;
-    const json_t *json;
-    json_array_foreach(findings, i, json)
-    {
+    JSON_EACH (json, findings) {
         struct finding finding = {0};
         struct error err;
         if (fields_decode(&finding_schema, json, &finding, &err) == ERR_OK) {
