@@ -8,6 +8,11 @@
 /* A program's arguments, ended by NULL. They live until the end of the enclosing block. */
 #define ARGUMENTS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
+/* These three search a list that is ended by NULL. The first returns an index, or -1. */
+int words_find(const char *const *words, const char *word);
+bool matches_any(const char *const *patterns, const char *name); /* As the shell matches. */
+bool contains_any(const char *text, const char *const *parts);
+
 /* A list of strings that it owns. All zeroes is an empty one. */
 struct names {
     size_t n;

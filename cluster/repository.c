@@ -1,7 +1,6 @@
 #include "cluster/repository.h"
 
 #include <ctype.h>
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,14 +34,6 @@ static const char *const list_patterns[] = {"*exclude", "db-include",   "annotat
 static const char *const switch_patterns[] = {"*-async",  "*-check", "*-copy",     "checksum-page*",
                                               "*-auto",   "resume",  "*-fast",     "*link",
                                               "*-bundle", "*-block", "*-verify-*", NULL};
-
-static bool matches(const char *const *patterns, const char *name)
-{
-    while (*patterns != NULL && fnmatch(*patterns, name, 0) != 0) {
-        patterns++;
-    }
-    return *patterns != NULL;
-}
 
 static bool has_only(const char *text, const char *characters)
 {
@@ -135,7 +126,7 @@ static const char *read_value(const char *name, char *value)
         return value;
     }
     value = unwrap(value);
-    if (matches(switch_patterns, name)) {
+    if (matches_any(switch_patterns, name)) {
         const char *word = PHRASE(" %s ", fold(value));
         return strstr(" yes true on 1 ", word) != NULL    ? "y"
                : strstr(" no false off 0 ", word) != NULL ? "n"
@@ -151,11 +142,11 @@ static bool read_option(struct reading *reading, const char *name, const char *v
     const char *earlier = json_string_value(json_object_get(reading->found, key)), *other;
     json_t *ignored;
     void *next;
-    if (matches(own_patterns, name)) {
+    if (matches_any(own_patterns, name)) {
         text_join(reading->remarks->left_out, PHRASE_SIZE, ", ", name);
         return true;
     }
-    if (earlier != NULL && !matches(list_patterns, name) && strcmp(earlier, value) != 0) {
+    if (earlier != NULL && !matches_any(list_patterns, name) && strcmp(earlier, value) != 0) {
         DOUBT(reading, "%s is set a second time, to another value", name);
     }
     json_object_foreach_safe(reading->options, next, other, ignored)
@@ -165,7 +156,7 @@ static bool read_option(struct reading *reading, const char *name, const char *v
         }
     }
     return json_object_set_new(reading->found, key,
-                               earlier != NULL && matches(list_patterns, name)
+                               earlier != NULL && matches_any(list_patterns, name)
                                    ? json_sprintf("%s\n%s", earlier, value)
                                    : json_string(value)) == 0;
 }
@@ -316,7 +307,7 @@ static json_t *split_off(json_t *options)
     json_object_foreach_safe(options, next, key, value)
     {
         const char *last = strrchr(json_string_value(value), '\n');
-        if (strchr(key, ':') != NULL || (last != NULL && matches(list_patterns, key))) {
+        if (strchr(key, ':') != NULL || (last != NULL && matches_any(list_patterns, key))) {
             more = more != NULL ? more : json_object();
             (void)json_object_set(more, key, value);
             (void)(strchr(key, ':') != NULL ? json_object_del(options, key)
@@ -361,19 +352,19 @@ json_t *repository_list_options(const json_t *definition)
 static int check_option(const char *key, const json_t *value, struct error *err)
 {
     const char *name = strchr(key, ':') != NULL ? strchr(key, ':') + 1 : key;
-    if (!has_only(key, LOWER ":") || *key == ':' || !has_only(name, LOWER) || matches(own_patterns, name) ||
-        matches(refused_patterns, name)) {
+    if (!has_only(key, LOWER ":") || *key == ':' || !has_only(name, LOWER) ||
+        matches_any(own_patterns, name) || matches_any(refused_patterns, name)) {
         return error_set(err, ERR_INVALID,
                          "the option %.60s is not supported: pgregent uses one repository, repo1, which each "
                          "host reaches directly",
                          key);
     }
-    if (name != key && matches(shared_patterns, name)) {
+    if (name != key && matches_any(shared_patterns, name)) {
         return error_set(err, ERR_INVALID,
                          "the option %.60s must be the same for all commands: move it to [global]", name);
     }
     if (json_string_length(value) == 0 ||
-        !is_printable(json_string_value(value), matches(list_patterns, name))) {
+        !is_printable(json_string_value(value), matches_any(list_patterns, name))) {
         return error_set(err, ERR_INVALID, "the option %.60s needs a value, on one line", name);
     }
     return ERR_OK;
@@ -420,7 +411,7 @@ void repository_hide_secrets(const json_t *definition, char *text)
     json_object_foreach(options, name, value)
     {
         const size_t length = json_string_length(value);
-        for (char *at = text; length >= SHORTEST && matches(secret_patterns, name) &&
+        for (char *at = text; length >= SHORTEST && matches_any(secret_patterns, name) &&
                               (at = strstr(at, json_string_value(value))) != NULL;
              at += length) {
             (void)memset(at, '*', length);

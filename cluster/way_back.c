@@ -4,6 +4,7 @@
 
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "base/names.h"
 #include "cluster/declaration.h"
 #include "cluster/hba.h"
 
@@ -15,14 +16,6 @@ bool way_back_is_guard(const char *name)
            strstr(names, PHRASE(" %s ", name)) != NULL;
 }
 
-static bool mentions(const char *reason, const char *const *words)
-{
-    while (*words != NULL && strstr(reason, *words) == NULL) {
-        words++;
-    }
-    return *words != NULL;
-}
-
 unsigned way_back_blames(const char *reason)
 {
     /* From PostgreSQL 16 on, a failed start gives the path of hba_file, which may have any name. */
@@ -30,8 +23,8 @@ unsigned way_back_blames(const char *reason)
     static const char *const parameters[] = {
         "ssl_",        "krb_",          "certificate file", "private key",     "cipher",    "ECDH",
         "group names", "DH parameters", "SSL protocol",     "SSL certificate", "SSL error", NULL};
-    return (mentions(reason, rules) ? GUARDS_RULES : 0) |
-           (mentions(reason, parameters) ? GUARDS_PARAMETERS : 0);
+    return (contains_any(reason, rules) ? GUARDS_RULES : 0) |
+           (contains_any(reason, parameters) ? GUARDS_PARAMETERS : 0);
 }
 
 /* --- Rules that may be at fault */

@@ -17,7 +17,7 @@ enum { INCLUDE_DEPTH_MAX = 10 }; /* As in PostgreSQL. */
 static const char *const reserved[] = {
     "PG_VERSION",   "backup_label", "base",        "global",    "pg_commit_ts", "pg_dynshmem", "pg_logical",
     "pg_multixact", "pg_notify",    "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat",     "pg_stat_tmp",
-    "pg_subtrans",  "pg_tblspc",    "pg_twophase", "pg_wal",    "pg_xact",
+    "pg_subtrans",  "pg_tblspc",    "pg_twophase", "pg_wal",    "pg_xact",      NULL,
 };
 
 struct search {
@@ -29,12 +29,7 @@ struct search {
 
 static void keep_name(struct search *search, const char *name)
 {
-    for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
-        if (strcmp(name, reserved[i]) == 0) {
-            return;
-        }
-    }
-    if (!names_have(search->own, name)) {
+    if (words_find(reserved, name) < 0 && !names_have(search->own, name)) {
         names_add(search->own, name);
     }
 }

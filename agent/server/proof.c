@@ -2,13 +2,7 @@
 
 #include <string.h>
 
-static bool contains_any(const char *text, const char *const *parts)
-{
-    while (*parts != NULL && strstr(text, *parts) == NULL) {
-        parts++;
-    }
-    return *parts != NULL;
-}
+#include "base/names.h"
 
 bool has_system_error(const char *text)
 {

@@ -78,16 +78,6 @@ bool requests_ask(enum service_verb verb, enum service_index service, pid_t *ret
     return is_answered;
 }
 
-static int find_word(const char *const *words, const char *word)
-{
-    for (int i = 0; words[i] != NULL; i++) {
-        if (strcmp(words[i], word) == 0) {
-            return i;
-        }
-    }
-    return -1;
-}
-
 /* The supervisor kills a process that takes too long. */
 static bool await_end(enum service_index service, pid_t pid)
 {
@@ -102,7 +92,7 @@ static bool await_end(enum service_index service, pid_t pid)
 int requests_main(const char *verb_name, const char *name)
 {
     pid_t pid;
-    int verb = find_word(verbs, verb_name), service = find_word(service_names, name);
+    int verb = words_find(verbs, verb_name), service = words_find(service_names, name);
     if (verb < 0 || service < 0) {
         (void)fputs("pgregent-agent: --service takes start, stop, restart, reload or is-active, and then "
                     "pgregent-agent, pgregentd or pgbouncer\n",

@@ -1,6 +1,5 @@
 #include "controller/reconcilers/drift/exemptions.h"
 
-#include <fnmatch.h>
 #include <string.h>
 #include <strings.h>
 
@@ -42,14 +41,6 @@ static const char *const checked_names[] = {"max_connections",
                                             "output_plugin_libraries",
                                             "ssl",
                                             NULL};
-
-static bool matches_any(const char *const *patterns, const char *name)
-{
-    while (*patterns != NULL && fnmatch(*patterns, name, 0) != 0) {
-        patterns++;
-    }
-    return *patterns != NULL;
-}
 
 bool drift_is_ignored(const struct snapshot *snapshot, const char *name)
 {

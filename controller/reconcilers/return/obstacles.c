@@ -5,6 +5,7 @@
 
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "base/names.h"
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/act/steps/slot_view.h"
@@ -169,12 +170,8 @@ static bool is_harm(const struct record *record, const json_t *impact)
         return *json_text_at(impact, "node") != '\0';
     }
     static const char *const codes[] = {REASON_BACKUP_RUNNING, REASON_DUMP_RUNNING, REASON_TRANSACTION_OPEN,
-                                        REASON_SERVER_WOULD_NOT_START};
-    bool is_listed = false;
-    for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
-        is_listed |= strcmp(problem.code, codes[i]) == 0;
-    }
-    return is_listed;
+                                        REASON_SERVER_WOULD_NOT_START, NULL};
+    return words_find(codes, problem.code) >= 0;
 }
 
 bool return_would_harm(const struct record *record, const json_t *dry_run, struct kept_problem *ret_why)

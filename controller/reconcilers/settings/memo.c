@@ -1,12 +1,12 @@
 #include "controller/reconcilers/settings/memo.h"
 
-#include <fnmatch.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/fields.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "base/names.h"
 #include "cluster/declaration.h"
 #include "cluster/pool_settings.h"
 #include "cluster/way_back.h"
@@ -92,12 +92,9 @@ static bool is_read_at_login(const char *name)
                                            "client_encoding",
                                            "application_name",
                                            "search_path",
-                                           "*.*"};
-    size_t i = 0;
-    while (i < sizeof patterns / sizeof patterns[0] && fnmatch(patterns[i], name, 0) != 0) {
-        i++;
-    }
-    return i < sizeof patterns / sizeof patterns[0];
+                                           "*.*",
+                                           NULL};
+    return matches_any(patterns, name);
 }
 
 enum reach memo_trial_reach(const json_t *memo)

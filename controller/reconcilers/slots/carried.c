@@ -3,6 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/json_stream.h"
+#include "base/names.h"
+
 /* For so long `status` reports a lost slot. */
 enum { LOST_SHOWN_MS = 24 * 3600 * 1000 };
 
@@ -273,17 +276,6 @@ json_t *carried_encode(const struct carried *carried, const struct record *recor
     return json_pack("{s:s, s:o}", "primary", record->nodes[carried->primary].spec.name, "slots", slots);
 }
 
-/* -1: it is none of them. */
-static int decode_word(const json_t *json, const char *const *words)
-{
-    for (int i = 0; json_is_string(json) && words[i] != NULL; i++) {
-        if (strcmp(json_string_value(json), words[i]) == 0) {
-            return i;
-        }
-    }
-    return -1;
-}
-
 static uint32_t decode_node(const json_t *json, const struct record *record)
 {
     return json_string_length(json) > 0 ? record_find(record, json_string_value(json)) : NO_NODE;
@@ -322,8 +314,8 @@ void carried_decode(const json_t *json, const struct record *record, struct carr
     ret_carried->n = 0;
     json_object_foreach(slots, name, value)
     {
-        int kind = decode_word(json_object_get(value, "kind"), kind_names);
-        int state = decode_word(json_object_get(value, "state"), state_names);
+        int kind = words_find(kind_names, json_text_at(value, "kind"));
+        int state = words_find(state_names, json_text_at(value, "state"));
         if (kind < 0 || state < 0 || !slot_name_is_valid(name) || ret_carried->n == CARRIED_MAX) {
             continue;
         }
