@@ -54,15 +54,6 @@ char *path_of_private_file(const char *name, char ret_path[PATH_MAX])
                : text_format(ret_path, PATH_MAX, "%s/../lib/pgregent/%s", programs, name);
 }
 
-FILE *string_open(char **ret_text, size_t *ret_length)
-{
-    FILE *out = open_memstream(ret_text, ret_length);
-    if (out == NULL) {
-        abort();
-    }
-    return out;
-}
-
 long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t size)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);

@@ -21,9 +21,6 @@ bool link_read(const char *directory, const char *name, char ret_target[PATH_MAX
 /* A file of the package: beside the program, as in a build directory, or else where it is installed. */
 char *path_of_private_file(const char *name, char ret_path[PATH_MAX]);
 
-/* A stream that writes a string, which the caller frees after fclose(). */
-FILE *string_open(char **ret_text, size_t *ret_length);
-
 /* Up to @size bytes from @offset; their number, or -1. */
 long file_read_at(const char *path, uint64_t offset, void *ret_bytes, size_t size);
 

@@ -23,3 +23,12 @@ void *allocate_copy(const void *bytes, size_t length)
     }
     return copy;
 }
+
+FILE *string_open(char **ret_text, size_t *ret_length)
+{
+    FILE *out = open_memstream(ret_text, ret_length);
+    if (out == NULL) {
+        abort();
+    }
+    return out;
+}

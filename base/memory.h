@@ -4,9 +4,13 @@
 #define BASE_MEMORY_H
 
 #include <stddef.h>
+#include <stdio.h>
 
 /* Zeroed; for free() to release. */
 void *allocate(size_t size);
 void *allocate_copy(const void *bytes, size_t length);
+
+/* A stream that writes a string, which the caller frees after fclose(). */
+FILE *string_open(char **ret_text, size_t *ret_length);
 
 #endif

@@ -249,10 +249,7 @@ char *passfile_format(const char *text, const struct passfile *passfile,
 {
     char *formatted = NULL;
     size_t length;
-    FILE *out = open_memstream(&formatted, &length);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = string_open(&formatted, &length);
     for (unsigned i = 0; i < n_exceptions; i++) {
         write_field(out, exceptions[i].host, ":");
         write_field(out, exceptions[i].port, ":*:");

@@ -182,10 +182,7 @@ static char *rewrite_block(char *text, const char *label, const char *login, con
     if (block.end == NULL) {
         return text;
     }
-    FILE *out = open_memstream(&result, &length);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = string_open(&result, &length);
     (void)fwrite(text, 1, (size_t)(block.first - text), out);
     for (const char *line = block.first; line != block.end; line = next_line(line)) {
         if (!is_for(line, host->name)) {

@@ -35,10 +35,7 @@ struct text {
 
 static void text_open(struct text *text)
 {
-    text->stream = open_memstream(&text->bytes, &text->length);
-    if (text->stream == NULL) {
-        abort();
-    }
+    text->stream = string_open(&text->bytes, &text->length);
 }
 
 static char *text_close(struct text *text)

@@ -7,6 +7,7 @@
 #include "agent/pooler/pool_lists.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
+#include "base/memory.h"
 #include "base/names.h"
 #include "base/problem_json.h"
 #include "cluster/declaration.h"
@@ -181,10 +182,7 @@ char *pool_rules_format(const json_t *policy, const json_t *declared, enum pool_
     json_t *pools = list_pools(policy, entries);
     char *text;
     size_t length;
-    FILE *out = open_memstream(&text, &length);
-    if (out == NULL) {
-        abort();
-    }
+    FILE *out = string_open(&text, &length);
     (void)fputs(CONSOLE_RULES, out);
     if (declared != NULL) {
         write_standby_pools(out, policy, declared, access, entries);

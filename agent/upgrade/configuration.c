@@ -10,6 +10,7 @@
 #include "agent/server/server.h"
 #include "agent/settings.h"
 #include "agent/upgrade/internal.h"
+#include "base/memory.h"
 
 #define DIRECTORY_OF(side) dirname(TEXT("%s", side_text((side), "config_file")))
 

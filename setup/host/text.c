@@ -53,10 +53,7 @@ void keep_nothing(void)
 
 void text_begin(struct text *text)
 {
-    text->stream = open_memstream(&text->bytes, &text->length);
-    if (text->stream == NULL) {
-        abort();
-    }
+    text->stream = string_open(&text->bytes, &text->length);
 }
 
 void text_add(struct text *text, const char *format, ...)
