@@ -13,12 +13,6 @@ enum {
     RETRY_MS = 2000,     /* On a busy host, an attempt to get missing WAL can take so long. */
 };
 
-static const char *find_value(const char *text, const char *label)
-{
-    const char *found = strstr(text, label);
-    return found == NULL ? "" : found + strlen(label);
-}
-
 /* A process with nothing to do sleeps on its latch, or waits for a restore_command. Some kernels show no wchan. */
 static bool is_idle(char state, const char *wchan)
 {
@@ -30,8 +24,8 @@ static bool is_idle(char state, const char *wchan)
 /* Without the timeline; 0 if there is none. */
 static uint64_t find_segment(const char *title)
 {
-    const char *name = find_value(title, " recovering ");
-    name = *name != '\0' ? name : find_value(title, " waiting for ");
+    const char *name = text_after(title, " recovering ");
+    name = *name != '\0' ? name : text_after(title, " waiting for ");
     return strspn(name, "0123456789ABCDEF") == 24 ? strtoull(TEXT("%.16s", name + 8), NULL, 16) : 0;
 }
 
@@ -40,8 +34,8 @@ static uint64_t find_segment(const char *title)
 void activity_note(struct activity *activity, const char *status, const char *wchan, const char *title,
                    uint64_t now_ms)
 {
-    char state = *find_value(status, "\nState:\t");
-    uint64_t switches = strtoull(find_value(status, "\nvoluntary_ctxt_switches:\t"), NULL, 10);
+    char state = *text_after(status, "\nState:\t");
+    uint64_t switches = strtoull(text_after(status, "\nvoluntary_ctxt_switches:\t"), NULL, 10);
     bool is_busy = !is_idle(state, wchan), has_run = state == 'R' || switches != activity->switches;
     uint64_t segment = find_segment(title);
     const bool is_further = segment > activity->segment;
@@ -107,7 +101,7 @@ void activity_look(struct activity *activity, const char *data, const char *role
                   file_head(TEXT("/proc/%d/wchan", activity->pid), wchan, sizeof wchan),
                   file_head(TEXT("/proc/%d/cmdline", activity->pid), title, sizeof title), now_ms);
     /* In syncfs() it sleeps until the kernel has written everything. */
-    const uint64_t written = *find_value(status, "\nState:\t") == 'D' ? count_written_sectors(data) : 0;
+    const uint64_t written = *text_after(status, "\nState:\t") == 'D' ? count_written_sectors(data) : 0;
     activity->moved_ms = activity->written != 0 && written > activity->written ? now_ms : activity->moved_ms;
     activity->written = written;
 }

@@ -37,6 +37,12 @@ bool ends_with(const char *text, const char *suffix)
     return strlen(text) >= strlen(suffix) && strcmp(text + strlen(text) - strlen(suffix), suffix) == 0;
 }
 
+const char *text_after(const char *text, const char *label)
+{
+    const char *found = strstr(text, label);
+    return found == NULL ? "" : found + strlen(label);
+}
+
 uint64_t text_hash(uint64_t hash, const char *text)
 {
     for (; *text != '\0'; text++) {

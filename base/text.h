@@ -22,6 +22,8 @@ void text_join(char *text, size_t size, const char *separator, const char *item)
 
 bool starts_with(const char *text, const char *prefix);
 bool ends_with(const char *text, const char *suffix);
+/* What follows the first @label; "" if there is none. */
+const char *text_after(const char *text, const char *label);
 
 /* Continues @hash with @text. It notices a change, but is not proof against forgery. */
 uint64_t text_hash(uint64_t hash, const char *text);

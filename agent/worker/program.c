@@ -161,12 +161,6 @@ void program_end_marked(struct job *job, const char *marker)
     }
 }
 
-const char *text_after(const char *text, const char *label)
-{
-    const char *found = strstr(text, label);
-    return found == NULL ? "" : found + strlen(label);
-}
-
 uint64_t number_after(const char *text, const char *label)
 {
     return strtoull(text_after(text, label), NULL, 10);

@@ -31,8 +31,7 @@ void program_end_leftovers(struct job *job);
 /* The same for the processes that have "NAME=VALUE" in their environment. */
 void program_end_marked(struct job *job, const char *marker);
 
-/* What follows the first @label in a program's output or a file of /proc: "" or 0 if there is none. */
-const char *text_after(const char *text, const char *label);
+/* What follows the first @label in a program's output or a file of /proc; 0 if there is none. */
 uint64_t number_after(const char *text, const char *label);
 
 /* Reads "  1024/4096 kB (25%)…", as pg_basebackup and pg_rewind print it. */
