@@ -69,6 +69,11 @@ uint64_t json_count_at(const json_t *object, const char *key)
     return number > 0 ? (uint64_t)number : 0;
 }
 
+bool json_flag_at(const json_t *object, const char *key)
+{
+    return json_is_true(json_object_get(object, key));
+}
+
 bool json_text_is(const json_t *object, const char *key, const char *text)
 {
     return strcmp(json_text_at(object, key), text) == 0;

@@ -25,9 +25,10 @@ void json_reader_release(struct json_reader *reader);
 /* Closes the stream if the peer has stopped reading. */
 void json_stream_write(struct tls_stream *stream, const json_t *message);
 
-/* A member of @object, or "" or 0 if it is missing, of another type or negative. @object may be NULL. */
+/* A member of @object, or "", 0 or false if it is missing, of another type or negative. @object may be NULL. */
 const char *json_text_at(const json_t *object, const char *key);
 uint64_t json_count_at(const json_t *object, const char *key);
+bool json_flag_at(const json_t *object, const char *key);
 bool json_text_is(const json_t *object, const char *key, const char *text);
 
 /* A string of any bytes, as printable ASCII: it may come from another program, in any encoding. NULL for "". */

@@ -6,11 +6,6 @@
 #include "base/position.h"
 #include "setup/succession/succession.h"
 
-static bool says(const json_t *object, const char *key, const char *value)
-{
-    return strcmp(json_text_at(object, key), value) == 0;
-}
-
 static bool is_primary(const json_t *server)
 {
     return json_is_true(json_object_get(server, "is_primary"));
@@ -36,7 +31,7 @@ static bool is_ahead(const json_t *server, const json_t *other)
 /* Unless it has been given a new role since, a node that awaits a clone may be on an abandoned timeline. */
 static bool is_quarantined(const json_t *cluster, const json_t *server)
 {
-    return says(find_named(cluster, "nodes", json_text_at(server, "name")), "duty", "reclone") &&
+    return json_text_is(find_named(cluster, "nodes", json_text_at(server, "name")), "duty", "reclone") &&
            json_count_at(server, "epoch") <= json_count_at(cluster, "epoch");
 }
 
@@ -63,7 +58,7 @@ static bool has_weak_rule(const json_t *cluster)
     bool is_weak = json_count_at(rule, "acks") == 0 || json_count_at(rule, "in_force") != 1;
     JSON_EACH (name, json_object_get(rule, "names")) {
         is_weak |= !json_is_string(name) ||
-                   says(find_named(cluster, "nodes", json_string_value(name)), "site", site);
+                   json_text_is(find_named(cluster, "nodes", json_string_value(name)), "site", site);
     }
     return is_weak;
 }
@@ -77,19 +72,21 @@ static void judge_silent(struct forecast *forecast, const json_t *cluster, const
     JSON_EACH (node, json_object_get(cluster, "nodes")) {
         const char *name = json_text_at(node, "name");
         const json_t *specified = find_named(spec, "nodes", name);
-        bool is_bystander = says(specified, "sync", "false") && says(specified, "promote", "never") &&
-                            !says(cluster, "primary", name);
+        bool is_bystander = json_text_is(specified, "sync", "false") &&
+                            json_text_is(specified, "promote", "never") &&
+                            !json_text_is(cluster, "primary", name);
         if (json_object_get(servers, name) == NULL && !is_bystander) {
             forecast->silent = text_printf("%s%s%s", forecast->silent, site == NULL ? "" : ", ", name);
-            spans_sites |= site != NULL && !says(node, "site", site);
+            spans_sites |= site != NULL && !json_text_is(node, "site", site);
             site = json_text_at(node, "site");
         }
     }
-    if (says(durability, "acks", "0")) {
+    if (json_text_is(durability, "acks", "0")) {
         doubt(forecast, "Commits wait for no standby, because durability.acks is 0.");
     } else if (site == NULL) {
         return;
-    } else if (!says(durability, "site", "other") || !says(durability, "on_shortage", "block")) {
+    } else if (!json_text_is(durability, "site", "other") ||
+               !json_text_is(durability, "on_shortage", "block")) {
         doubt(forecast,
               text_printf(
                   "%s may commit alone, because durability lacks \"site: other\" or \"on_shortage: block\".",
@@ -115,17 +112,17 @@ static bool judge_servers(struct forecast *forecast, const json_t *cluster, cons
         const json_t *node = find_named(cluster, "nodes", name);
         bool is_sound = false;
         is_outdated |= json_count_at(server, "epoch") > epoch;
-        if (is_primary(server) != says(cluster, "primary", name)) {
+        if (is_primary(server) != json_text_is(cluster, "primary", name)) {
             doubt(forecast, text_printf("%s runs as a %s, which this controller does not expect.", name,
                                         is_primary(server) ? "primary" : "standby"));
-        } else if (says(node, "duty", "reclone")) {
+        } else if (json_text_is(node, "duty", "reclone")) {
             doubt(forecast, text_printf("%s has to be re-cloned, so its WAL proves nothing.", name));
         } else {
             is_sound = true;
         }
         has_candidate |= is_sound && !json_is_true(json_object_get(node, "drained")) &&
-                         !says(node, "role", "fenced") &&
-                         !says(find_named(spec, "nodes", name), "promote", "never");
+                         !json_text_is(node, "role", "fenced") &&
+                         !json_text_is(find_named(spec, "nodes", name), "promote", "never");
     }
     if (is_outdated) {
         doubt(forecast, "A failover has begun whose end this controller has not heard of.");
@@ -142,7 +139,7 @@ struct forecast succession_forecast(const json_t *cluster, const json_t *spec, j
     struct forecast forecast = {
         .doubts = keep_json(json_array()),
         .silent = "",
-        .keeps_primary = is_primary(best) && says(cluster, "primary", json_text_at(best, "name")) &&
+        .keeps_primary = is_primary(best) && json_text_is(cluster, "primary", json_text_at(best, "name")) &&
                          json_count_at(cluster, "epoch") == json_count_at(cluster, "committed_epoch")};
     judge_silent(&forecast, cluster, spec, servers);
     bool can_choose = judge_servers(&forecast, cluster, spec, servers);

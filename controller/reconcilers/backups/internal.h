@@ -96,11 +96,6 @@ static inline struct restore_state backups_restore(const struct backups *backups
     return restore_state_read(backups_memo(backups, core, RESTORE_MEMO));
 }
 
-static inline bool json_flag_at(const json_t *object, const char *key)
-{
-    return json_is_true(json_object_get(object, key));
-}
-
 /* Does the agent that has @said this know all that cluster/repository.h describes? One of 0.4.0 names no format. */
 static inline bool agent_is_current(const json_t *said)
 {

@@ -9,11 +9,6 @@
 
 #define refuse(...) runner_refuse(&upgrade->order, PROBLEM(__VA_ARGS__))
 
-static bool is_flagged(const json_t *order, const char *key)
-{
-    return json_is_true(json_object_get(order, key));
-}
-
 static bool is_delayed(const struct core *core, uint32_t node)
 {
     struct node_status status;
@@ -84,9 +79,9 @@ static bool begin(struct upgrade *upgrade, const struct core *core, const json_t
         .time_ms = core->wall_ms,
         .from = from,
         .to = (uint32_t)strtoul(to, NULL, 10),
-        .is_dry = is_flagged(order, "dry_run"),
-        .confirmed = is_flagged(order, "confirmed"),
-        .accepts_loss = is_flagged(order, "accept_loss"),
+        .is_dry = json_flag_at(order, "dry_run"),
+        .confirmed = json_flag_at(order, "confirmed"),
+        .accepts_loss = json_flag_at(order, "accept_loss"),
         .has_backups = upgrade->host->memo(upgrade->host->data, core->cluster, BACKUPS_MEMO) != NULL,
         .roles = json_object(),
         .epoch = record->epoch,

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/memory.h"
 
 #define ENTRY_KIND "format"
@@ -32,8 +33,7 @@ char *formats_entry(uint32_t format)
 
 bool formats_is_entry(const json_t *json)
 {
-    const char *kind = json_string_value(json_object_get(json, "kind"));
-    return kind != NULL && strcmp(kind, ENTRY_KIND) == 0;
+    return json_text_is(json, "kind", ENTRY_KIND);
 }
 
 int formats_read_mark(const json_t *mark, uint32_t *ret_format, struct error *err)

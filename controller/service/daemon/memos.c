@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/memory.h"
 
 #define ENTRY_KIND "memo"
@@ -51,8 +52,7 @@ void memos_save(struct clusters *clusters, const char *cluster, const char *name
 
 bool memos_is_entry(const json_t *json)
 {
-    const char *kind = json_string_value(json_object_get(json, "kind"));
-    return kind != NULL && strcmp(kind, ENTRY_KIND) == 0;
+    return json_text_is(json, "kind", ENTRY_KIND);
 }
 
 int memos_apply(struct clusters *clusters, const json_t *json, struct error *err)

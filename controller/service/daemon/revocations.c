@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_stream.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/revoked.h"
@@ -58,8 +59,7 @@ void revocations_save(struct clusters *clusters, const char *name, int64_t until
 
 bool revocations_is_entry(const json_t *json)
 {
-    const char *kind = json_string_value(json_object_get(json, "kind"));
-    return kind != NULL && strcmp(kind, ENTRY_KIND) == 0;
+    return json_text_is(json, "kind", ENTRY_KIND);
 }
 
 int revocations_apply(struct clusters *clusters, const json_t *json, struct error *err)
