@@ -13,9 +13,10 @@ void view_backups(struct exchange *exchange)
     json_t *list = json_array();
     JSON_EACH (backup, json_object_get(catalog, "backups")) {
         json_t *shown = json_deep_copy(backup);
-        (void)json_object_set_new(shown, "started", show_time((int64_t)json_count_at(backup, "started_ms")));
+        (void)json_object_set_new(shown, "started",
+                                  report_time((int64_t)json_count_at(backup, "started_ms")));
         (void)json_object_set_new(shown, "finished",
-                                  show_time((int64_t)json_count_at(backup, "finished_ms")));
+                                  report_time((int64_t)json_count_at(backup, "finished_ms")));
         (void)json_object_del(shown, "started_ms");
         (void)json_object_del(shown, "finished_ms");
         (void)json_array_append_new(list, shown);

@@ -65,7 +65,7 @@ char *feed_describe(const char *type, const struct record *record, int64_t time_
     bool has_recovery = record != NULL && (record_is_recovering(record) || strcmp(type, "recovery") == 0);
     json_t *json =
         json_pack("{s:s, s:o, s:s?, s:o, s:s?, s:s?, s:o, s:o, s:o}", "type", type, "time",
-                  show_time(time_ms), "cluster", record == NULL ? NULL : record->settings.cluster, "epoch",
+                  report_time(time_ms), "cluster", record == NULL ? NULL : record->settings.cluster, "epoch",
                   record == NULL ? json_null() : json_integer(record->epoch), "primary",
                   primary == NULL ? NULL : primary->name, "host", primary == NULL ? NULL : primary->host,
                   "port", primary == NULL ? json_null() : json_integer(primary->port), "recovery",

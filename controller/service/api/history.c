@@ -26,7 +26,7 @@ static json_t *show_steps(const struct recovery *recovery)
         int64_t time_ms = recovery->step_time_ms[step];
         if (time_ms != 0) {
             (void)json_array_append_new(steps, json_pack("{s:s, s:o, s:I}", "step", step_names[step], "time",
-                                                         show_time(time_ms), "after_ms",
+                                                         report_time(time_ms), "after_ms",
                                                          (json_int_t)(time_ms - recovery->began_ms)));
         }
     }
@@ -53,7 +53,7 @@ static json_t *show_hook(const struct api_source *source, const struct record *r
                      hook_event_names[hook->event], "epoch", (int)hook->epoch, "node", SHOW_TEXT(hook->node),
                      "state", hook_state(source, record, hook), "attempts", (int)hook->attempts, "exit_code",
                      (json_int_t)hook->exit_code, "took_ms", (json_int_t)hook->took_ms, "time",
-                     show_time(hook->time_ms), "output", SHOW_TEXT(hook->output), "unconfirmed",
+                     report_time(hook->time_ms), "output", SHOW_TEXT(hook->output), "unconfirmed",
                      hook_is_unconfirmed(hook));
 }
 
@@ -181,7 +181,7 @@ void view_events(struct exchange *exchange)
         const struct notice *notice = &core->record.notices[i];
         (void)json_array_append_new(events,
                                     json_pack("{s:I, s:o, s:o}", "version", (json_int_t)notice->version,
-                                              "time", show_time(notice->time_ms), "what",
+                                              "time", report_time(notice->time_ms), "what",
                                               fields_encode_text(notice->text, sizeof notice->text)));
     }
     answer_json(exchange, 200, events);

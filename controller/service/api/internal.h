@@ -9,6 +9,7 @@
 #include "controller/diagnosis/phase.h"
 #include "controller/diagnosis/problems.h"
 #include "controller/diagnosis/quorum.h"
+#include "controller/reconcilers/report.h"
 #include "controller/service/api/api.h"
 #include "controller/service/api/exposition.h"
 
@@ -159,7 +160,6 @@ json_t *show_error(int code, const char *node, struct problem problem);
 json_t *show_text(const char *text, size_t size);
 #define SHOW_TEXT(array) show_text((array), sizeof(array))
 json_t *show_lsn(uint64_t lsn);
-json_t *show_time(int64_t wall_ms);
 const char *hook_state(const struct api_source *source, const struct record *record,
                        const struct hook_result *hook);
 /* NULL: there is none. */

@@ -52,7 +52,7 @@ static json_t *show_pooler(const struct api_source *source, const struct record 
                         : record_is_recovering(record) ? "pending"
                                                        : "none";
     return json_pack("{s:s, s:s, s:s, s:o, s:o, s:b}", "name", name, "kind", kind, "state", state, "time",
-                     show_time(run == NULL ? 0 : run->time_ms), "error",
+                     report_time(run == NULL ? 0 : run->time_ms), "error",
                      run == NULL || run->done ? json_null() : SHOW_TEXT(run->output), "unconfirmed",
                      run != NULL && hook_is_unconfirmed(run));
 }

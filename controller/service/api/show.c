@@ -14,12 +14,6 @@ json_t *show_lsn(uint64_t lsn)
     return lsn == 0 ? json_null() : json_string(lsn_format(lsn, text, sizeof text));
 }
 
-json_t *show_time(int64_t wall_ms)
-{
-    char text[CLOCK_TEXT_SIZE];
-    return wall_ms == 0 ? json_null() : json_string(clock_format(wall_ms, text, sizeof text));
-}
-
 const json_t *read_memo(const struct api_source *source, const char *cluster, const char *name)
 {
     return source->memo == NULL ? NULL : source->memo(source->data, cluster, name);

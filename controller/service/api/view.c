@@ -172,8 +172,8 @@ static json_t *show_pause(const struct core *core)
     return !record->paused
                ? json_null()
                : json_pack("{s:o, s:o, s:o, s:o}", "reason", SHOW_TEXT(record->pause_reason), "operator",
-                           SHOW_TEXT(record->pause_operator), "since", show_time(record->pause_time_ms),
-                           "until", show_time(pause_end_ms(core)));
+                           SHOW_TEXT(record->pause_operator), "since", report_time(record->pause_time_ms),
+                           "until", report_time(pause_end_ms(core)));
 }
 
 static json_t *show_writes(const struct writes *writes)
@@ -182,7 +182,7 @@ static json_t *show_writes(const struct writes *writes)
     return json_pack(
         "{s:b, s:o, s:o, s:o, s:o, s:o}", "open_sessions_commit", writes->spares_sessions, "accepted",
         writes->state == WRITES_UNKNOWN ? json_null() : json_boolean(writes->state == WRITES_ACCEPTED),
-        "reason", SHOW_TEXT(writes->reason), "since", show_time(writes->since_ms),
+        "reason", SHOW_TEXT(writes->reason), "since", report_time(writes->since_ms),
         "synchronous_standby_names",
         is_known ? fields_encode_text(writes->standby_names, LIST_SIZE) : json_null(), "acks",
         is_known ? json_integer(writes->acks) : json_null());
