@@ -25,6 +25,16 @@ const struct raftlog_member *members_find_id(const struct members *members, uint
     return NULL;
 }
 
+const struct raftlog_peer_status *peer_find(const struct raftlog_status *raft, uint32_t id)
+{
+    for (unsigned i = 0; i < raft->n_peers; i++) {
+        if (raft->peers[i].member.id == id) {
+            return &raft->peers[i];
+        }
+    }
+    return NULL;
+}
+
 bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer)
 {
     return peer->connected && (!raft->is_leader || peer->last_contact_ms < SILENT_AFTER_MS);

@@ -22,6 +22,8 @@ struct members {
 const struct raftlog_member *members_find(const struct members *members, const char *name);
 const struct raftlog_member *members_find_id(const struct members *members, uint32_t id);
 
+/* NULL: it is this controller, or no member. */
+const struct raftlog_peer_status *peer_find(const struct raftlog_status *raft, uint32_t id);
 bool peer_is_up(const struct raftlog_status *raft, const struct raftlog_peer_status *peer);
 /* Both counts include this controller. */
 void count_voters(const struct raftlog_status *raft, unsigned *ret_voters, unsigned *ret_up);

@@ -41,22 +41,11 @@ const char *site_of_host(const struct diagnosis_input *input, const char *host)
     return site;
 }
 
-/* NULL: it is this controller. */
-static const struct raftlog_peer_status *find_peer(const struct raftlog_status *raft, uint32_t id)
-{
-    for (unsigned i = 0; i < raft->n_peers; i++) {
-        if (raft->peers[i].member.id == id) {
-            return &raft->peers[i];
-        }
-    }
-    return NULL;
-}
-
 unsigned controllers_voting(const struct diagnosis_input *input)
 {
     unsigned voting = 0;
     for (unsigned i = 0; i < input->members->n; i++) {
-        const struct raftlog_peer_status *peer = find_peer(input->raft, input->members->list[i].id);
+        const struct raftlog_peer_status *peer = peer_find(input->raft, input->members->list[i].id);
         voting |= peer == NULL || peer->voter ? 1U << i : 0;
     }
     return voting;
@@ -66,7 +55,7 @@ unsigned controllers_up(const struct diagnosis_input *input)
 {
     unsigned up = 0;
     for (unsigned i = 0; i < input->members->n; i++) {
-        const struct raftlog_peer_status *peer = find_peer(input->raft, input->members->list[i].id);
+        const struct raftlog_peer_status *peer = peer_find(input->raft, input->members->list[i].id);
         up |= peer == NULL || peer_is_up(input->raft, peer) ? 1U << i : 0;
     }
     return up;

@@ -46,20 +46,10 @@ static nodeset find_reached(const struct core *core, uint32_t id)
     return nodes;
 }
 
-static const struct raftlog_peer_status *find_peer(const struct raftlog_status *raft, uint32_t id)
-{
-    for (unsigned i = 0; i < raft->n_peers; i++) {
-        if (raft->peers[i].member.id == id) {
-            return &raft->peers[i];
-        }
-    }
-    return NULL;
-}
-
 /* One that misses a node which this controller reaches would hand leadership back in the next recovery. */
 static bool is_able(const struct leadership_input *input, uint32_t id)
 {
-    const struct raftlog_peer_status *peer = find_peer(input->raft, id);
+    const struct raftlog_peer_status *peer = peer_find(input->raft, id);
     bool is = peer != NULL && peer->voter && peer_is_up(input->raft, peer);
     for (unsigned c = 0; is && c < input->n_cores; c++) {
         const struct core *core = input->cores[c];

@@ -490,12 +490,8 @@ const struct finding *monitor_find_problem(const struct monitor *monitor, const 
 /* NULL: it is not connected. */
 static const char *find_peer(const struct raftlog_status *raft, uint32_t id)
 {
-    for (unsigned i = 0; i < raft->n_peers; i++) {
-        if (raft->peers[i].member.id == id && peer_is_up(raft, &raft->peers[i])) {
-            return raft->peers[i].member.name;
-        }
-    }
-    return NULL;
+    const struct raftlog_peer_status *peer = peer_find(raft, id);
+    return peer != NULL && peer_is_up(raft, peer) ? peer->member.name : NULL;
 }
 
 void monitor_report(struct monitor *monitor, const struct core *core, struct reconciler_report *report)
