@@ -104,13 +104,6 @@ static _Noreturn void explain(struct job *job, const struct verdict *verdict, co
                        : NULL);
 }
 
-static bool is_abandoned(struct job *job, void *data)
-{
-    (void)job;
-    (void)data;
-    return job_is_abandoned();
-}
-
 void convert_run(struct job *job, const char *old, const char *new, const char *option)
 {
     struct names arguments = {0};
@@ -135,7 +128,7 @@ void convert_run(struct job *job, const char *old, const char *new, const char *
                               .is_apart = true,
                               .data = &verdict,
                               .on_line = on_line,
-                              .should_stop = is_abandoned};
+                              .should_stop = upgrade_is_abandoned};
     if (program_run(job, &program) != 0) {
         explain(job, &verdict, option);
     }

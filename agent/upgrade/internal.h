@@ -62,6 +62,7 @@ void side_remove(struct job *job, const char *side, bool keeps_configuration);
 
 /* @hint may be NULL. */
 _Noreturn void upgrade_refuse(struct job *job, const char *message, const char *detail, const char *hint);
+bool upgrade_is_abandoned(struct job *job, void *data); /* For program.should_stop. */
 /* Runs a program for as long as the leader waits, and refuses with @failure and its last lines unless it succeeds. */
 void upgrade_run(struct job *job, struct program *program, const char *failure);
 /* As a superuser, for as long as the leader waits. The caller clears the result. */

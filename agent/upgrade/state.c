@@ -213,7 +213,7 @@ void upgrade_refuse(struct job *job, const char *message, const char *detail, co
                PROBLEM(.code = REASON_UPGRADE_FAILED, .message = message, .detail = detail, .hint = hint));
 }
 
-static bool is_abandoned(struct job *job, void *data)
+bool upgrade_is_abandoned(struct job *job, void *data)
 {
     (void)job;
     (void)data;
@@ -222,7 +222,7 @@ static bool is_abandoned(struct job *job, void *data)
 
 void upgrade_run(struct job *job, struct program *program, const char *failure)
 {
-    program->should_stop = is_abandoned;
+    program->should_stop = upgrade_is_abandoned;
     program->is_apart = true; /* Whoever takes the node's lock next would kill a temporary server. */
     if (program_run(job, program) != 0) {
         upgrade_refuse(job, failure, last_lines(program->output, 4), NULL);
