@@ -34,6 +34,10 @@ enum purpose {
     PURPOSE_NR
 };
 
+/* For a command whose only argument is the cluster. */
+enum omission query_without_arguments(const struct cli *cli);
+enum omission change_without_arguments(const struct cli *cli);
+
 struct command {
     const char *name; /* "status"; or two words, "node add", which go before "node". NULL ends a table. */
     enum purpose purpose;

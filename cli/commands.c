@@ -5,12 +5,12 @@
 #include "cli/config.h"
 #include "cli/drift.h"
 
-static enum omission query_without_arguments(const struct cli *cli)
+enum omission query_without_arguments(const struct cli *cli)
 {
     return cli->n_arguments == 0 ? OMISSION_IN_QUERY : OMISSION_NONE;
 }
 
-static enum omission change_without_arguments(const struct cli *cli)
+enum omission change_without_arguments(const struct cli *cli)
 {
     return cli->n_arguments == 0 ? OMISSION_IN_CHANGE : OMISSION_NONE;
 }

@@ -2,22 +2,12 @@
 #include "cli/backup/internal.h"
 #include "cli/command.h"
 
-static enum omission in_change(const struct cli *cli)
-{
-    return cli->n_arguments == 0 ? OMISSION_IN_CHANGE : OMISSION_NONE;
-}
-
-static enum omission in_query(const struct cli *cli)
-{
-    return cli->n_arguments == 0 ? OMISSION_IN_QUERY : OMISSION_NONE;
-}
-
 const struct command backup_commands[] = {
     {.name = "backup setup",
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_change,
+     .find_omission = change_without_arguments,
      .options =
          OPTIONS(USE(REPO), USE(REPO_CONFIG), USE(STANZA), USE(KEEP), USE(EVERY),
                  USE_AS(AT, "when a backup begins: 03:30 (local time), \"03:30 UTC\"; default: 02:00 UTC"),
@@ -34,7 +24,7 @@ const struct command backup_commands[] = {
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_change,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(FULL)),
      .run = run_backup_now,
      .summary = "take a backup",
@@ -45,7 +35,7 @@ const struct command backup_commands[] = {
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_query,
+     .find_omission = query_without_arguments,
      .run = run_backup_list,
      .summary = "list the backups, and the times to which the cluster can be restored",
      .more = "It reads the repository anew, unless a backup is running or you may only view."},
@@ -53,7 +43,7 @@ const struct command backup_commands[] = {
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_change,
+     .find_omission = change_without_arguments,
      .run = run_backup_prove,
      .summary = "test the newest backup by restoring it",
      .more =
@@ -63,7 +53,7 @@ const struct command backup_commands[] = {
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_change,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(USE(YES)),
      .run = run_backup_off,
      .summary = "stop archiving and taking backups",
@@ -73,7 +63,7 @@ const struct command backup_commands[] = {
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",
      .most = 1,
-     .find_omission = in_change,
+     .find_omission = change_without_arguments,
      .options = OPTIONS(
          {OPTION_TO, "a time with its zone, an LSN, name:RESTORE_POINT or latest", "--to TARGET"},
          USE(BESIDE), USE(IN_PLACE), USE(STAGING), USE_AS(NODE, "where to make the copy; default: a standby"),

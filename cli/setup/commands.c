@@ -3,11 +3,6 @@
 #include "cli/setup/internal.h"
 #include "cli/setup/rotation.h"
 
-static enum omission change_without_arguments(const struct cli *cli)
-{
-    return cli->n_arguments == 0 ? OMISSION_IN_CHANGE : OMISSION_NONE;
-}
-
 static enum omission change_with_only_node(const struct cli *cli)
 {
     return cli->n_arguments == 1 ? OMISSION_IN_CHANGE : OMISSION_NONE;
