@@ -397,10 +397,8 @@ void client_close(struct cli *cli)
 void target_add(char *target, size_t size, const char *name, const char *value)
 {
     char *escaped = value == NULL ? NULL : curl_easy_escape(NULL, value, 0);
-    size_t used = strlen(target);
     if (escaped != NULL) {
-        (void)snprintf(target + used, size - used, "%s%s=%s", strchr(target, '?') == NULL ? "?" : "&", name,
-                       escaped);
+        text_append(target, size, "%s%s=%s", strchr(target, '?') == NULL ? "?" : "&", name, escaped);
     }
     curl_free(escaped);
 }

@@ -88,8 +88,7 @@ static int refuse_unknown(struct reader *reader, const struct key *keys, const y
     const char *name = scalar(node);
     struct suggestion suggestion = {.text = name};
     for (const struct key *key = keys; key->name != NULL; key++) {
-        size_t used = strlen(known);
-        (void)snprintf(known + used, sizeof known - used, "%s%s", used == 0 ? "" : ", ", key->name);
+        text_join(known, sizeof known, ", ", key->name);
         spelling_consider(&suggestion, key->name);
     }
     (void)document_show(node, shown);

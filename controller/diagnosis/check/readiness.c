@@ -233,7 +233,6 @@ static void judge_freezes(const struct core *core, struct readiness *readiness)
     }
     const struct fitness *fitness = &core->fitness[node];
     const char *name = core->record.nodes[node].spec.name;
-    size_t used = strlen(readiness->reason);
     if (fitness->cannot_freeze) {
         readiness_set_obstacle(
             readiness, READINESS_BLOCKED,
@@ -241,8 +240,8 @@ static void judge_freezes(const struct core *core, struct readiness *readiness)
                     .message = PHRASE("a failover needs %s, but %s", name, fitness->obstacle),
                     .hint = "Fix that, or start another standby."));
     } else if (fitness->replay_ms > FREEZE_QUICK_MS) {
-        (void)snprintf(readiness->reason + used, sizeof readiness->reason - used,
-                       "; a failover would wait for %s: %s", name, fitness->obstacle);
+        text_append(readiness->reason, sizeof readiness->reason, "; a failover would wait for %s: %s", name,
+                    fitness->obstacle);
     }
 }
 
@@ -411,10 +410,9 @@ void readiness_judge(const struct readiness_input *input, struct readiness *ret_
         judge_steady_cluster(input, ret_readiness);
     }
     if (needs_host && ret_readiness->is_ready) {
-        size_t used = strlen(ret_readiness->reason);
         ret_readiness->state = READINESS_LIMITED;
         ret_readiness->obstacle = ret_readiness->warnings[0].problem;
-        (void)snprintf(ret_readiness->reason + used, sizeof ret_readiness->reason - used,
-                       "; but not if the whole host of %s fails", ret_readiness->obstacle.subject);
+        text_append(ret_readiness->reason, sizeof ret_readiness->reason,
+                    "; but not if the whole host of %s fails", ret_readiness->obstacle.subject);
     }
 }

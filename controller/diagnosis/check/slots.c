@@ -104,9 +104,8 @@ static unsigned list_outside(const struct action *action, enum slot_kind kind, c
     unsigned n = 0;
     ret_names[0] = '\0';
     for (unsigned i = 0; i < view->n_slots; i++) {
-        size_t used = strlen(ret_names);
         if (view->slots[i].kind == kind && slot_is_outside(&view->slots[i], &action->record.settings)) {
-            (void)snprintf(ret_names + used, size - used, "%s%s", n++ > 0 ? ", " : "", view->slots[i].name);
+            text_append(ret_names, size, "%s%s", n++ > 0 ? ", " : "", view->slots[i].name);
         }
     }
     return n;

@@ -38,10 +38,9 @@ static int64_t list_expiring(const struct expiry *expiry, int64_t now_s, bool ha
     *ret_list = '\0';
     for (size_t i = 0; i < CERTIFICATE_KINDS; i++) {
         int64_t expiry_s = expiry->at_s[i];
-        size_t used = strlen(ret_list);
         int64_t soon_s = now_s + (int64_t)(expiry->is_ours[i] ? OUR_WARNING_DAYS : WARNING_DAYS) * DAY_S;
         if (expiry_s != 0 && expiry_s <= soon_s && (expiry_s <= now_s) == has_expired) {
-            (void)snprintf(ret_list + used, PHRASE_SIZE - used, "%s%s", used == 0 ? "" : ", ", kinds[i]);
+            text_join(ret_list, PHRASE_SIZE, ", ", kinds[i]);
             first_s = first_s == 0 || expiry_s < first_s ? expiry_s : first_s;
         }
     }

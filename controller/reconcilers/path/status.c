@@ -69,15 +69,13 @@ static void describe_frontends(const struct settings *settings, const struct pat
     unsigned n = 0;
     *ret_text = '\0';
     for (unsigned i = 0; i < settings->n_frontends; i++) {
-        size_t used = strlen(ret_text);
         if ((set >> i & 1) != 0 && ++n <= CLAUSES_MAX) {
-            (void)snprintf(ret_text + used, LINE_SIZE - used, "%s %s %s", used == 0 ? "pooler" : ";",
-                           settings->frontends[i].name, path_describe(verdicts[i].outcome.state));
+            text_append(ret_text, LINE_SIZE, "%s %s %s", *ret_text == '\0' ? "pooler" : ";",
+                        settings->frontends[i].name, path_describe(verdicts[i].outcome.state));
         }
     }
     if (n > CLAUSES_MAX) {
-        size_t used = strlen(ret_text);
-        (void)snprintf(ret_text + used, LINE_SIZE - used, "; and %u more", n - CLAUSES_MAX);
+        text_append(ret_text, LINE_SIZE, "; and %u more", n - CLAUSES_MAX);
     }
 }
 

@@ -158,9 +158,8 @@ static json_t *report_original(const struct slots_world *world, const struct slo
         if (is_ready) {
             (void)json_array_append_new(ready_on, json_string(name_of(world, i)));
         } else if (obstacle.cause != NULL && (world->views[i] != NULL || slot->kind == SLOT_LOGICAL)) {
-            size_t used = strlen(lacking); /* A standby that is down has a problem of its own. */
-            (void)snprintf(lacking + used, sizeof lacking - used, "%s%s", used > 0 ? ", " : "",
-                           name_of(world, i));
+            /* A standby that is down has a problem of its own. */
+            text_join(lacking, sizeof lacking, ", ", name_of(world, i));
             only = hint == NULL ? name_of(world, i) : NULL;
             if (hint == NULL) {
                 (void)snprintf(detail, sizeof detail, "%s %s.", name_of(world, i), obstacle.cause);

@@ -106,8 +106,7 @@ static void conclude_round(struct round *round)
         const size_t size = sizeof round->result.text;
         (void)snprintf(text, size, "controllers that have not run their hooks:");
         for (unsigned i = 0; i < round->n_missing; i++) {
-            size_t used = strlen(text);
-            (void)snprintf(text + used, size - used, "%s %s", i == 0 ? "" : ",", round->missing[i].name);
+            text_append(text, size, "%s %s", i == 0 ? "" : ",", round->missing[i].name);
         }
     }
     end_round(round, true);

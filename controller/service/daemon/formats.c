@@ -81,10 +81,9 @@ void formats_explain(const struct raftlog_status *status, const char *name, uint
     for (unsigned i = 0; i < status->n_peers; i++) {
         const struct raftlog_peer_status *peer = &status->peers[i];
         if (!peer->connected || peer->release.format < needed) {
-            size_t used = strlen(behind);
-            (void)snprintf(behind + used, sizeof behind - used, "%s%s %s%s", used == 0 ? "" : ", ",
-                           peer->member.name, peer->connected ? "runs " : "is unreachable",
-                           peer->connected ? peer->release.version : "");
+            text_append(behind, sizeof behind, "%s%s %s%s", *behind == '\0' ? "" : ", ", peer->member.name,
+                        peer->connected ? "runs " : "is unreachable",
+                        peer->connected ? peer->release.version : "");
         }
     }
     if (behind[0] == '\0') {

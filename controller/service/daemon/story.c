@@ -27,18 +27,12 @@ static const char *name_of(const struct core *core, uint32_t node)
     return node < NODES_MAX ? core->record.nodes[node].spec.name : "";
 }
 
-static void add_name(char *names, size_t size, const char *name)
-{
-    size_t used = strlen(names);
-    (void)snprintf(names + used, size - used, "%s%s", used == 0 ? "" : ", ", name);
-}
-
 static const char *names_of(const struct core *core, nodeset nodes, char *ret_names)
 {
     ret_names[0] = '\0';
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         if ((nodes & NODE_BIT(i)) != 0) {
-            add_name(ret_names, NAMES_SIZE, name_of(core, i));
+            text_join(ret_names, NAMES_SIZE, ", ", name_of(core, i));
         }
     }
     return ret_names;
@@ -475,7 +469,7 @@ static void tell_switched(const struct core *core, const struct result *result)
     char names[NAMES_SIZE] = "";
     for (unsigned i = 0; i < result->n_hooks; i++) {
         if (!hook_is_unconfirmed(&result->hooks[i])) {
-            add_name(names, sizeof names, result->hooks[i].name);
+            text_join(names, sizeof names, ", ", result->hooks[i].name);
         }
     }
     if (names[0] != '\0') {
@@ -634,7 +628,7 @@ void story_quorum(struct quorum_story *story, const struct raftlog_status *statu
     char names[NAMES_SIZE] = "";
     for (unsigned i = 0; i < status->n_peers; i++) {
         if (!status->peers[i].connected) {
-            add_name(names, sizeof names, status->peers[i].member.name);
+            text_join(names, sizeof names, ", ", status->peers[i].member.name);
         }
     }
     log_warning(
