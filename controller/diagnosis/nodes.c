@@ -12,6 +12,13 @@
 
 enum { RETRY_PROVES_MS = 10000 };
 
+struct node_status node_status_of(const struct core *core, uint32_t slot)
+{
+    struct node_status status;
+    core_node_status(core, slot, &status);
+    return status;
+}
+
 const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status)
 {
     const struct node *node = &core->record.nodes[slot];
@@ -133,11 +140,9 @@ unsigned nodes_count_able(const struct core *core)
     unsigned n = 0;
     for (uint32_t slot = 0; slot < NODES_MAX; slot++) {
         const struct node *node = &core->record.nodes[slot];
-        struct node_status status;
         if (*node->spec.name != '\0' && node->spec.sync && !node->drained && !node->fenced &&
             !node->leaving && (pool & NODE_BIT(slot)) != 0) {
-            core_node_status(core, slot, &status);
-            n += status.streaming;
+            n += node_status_of(core, slot).streaming;
         }
     }
     return n;

@@ -6,6 +6,8 @@
 
 #include "controller/core/core.h"
 
+struct node_status node_status_of(const struct core *core, uint32_t slot);
+
 /* primary, standby, down, unknown, fenced or quarantined */
 const char *node_role(const struct core *core, uint32_t slot, const struct node_status *status);
 

@@ -45,10 +45,8 @@ static bool keeps_its_standbys(const struct core *core, nodeset lost)
     const struct rule *rule = record_newest_rule(&core->record);
     unsigned n_left = 0;
     for (unsigned i = 0; i < rule->n_names; i++) {
-        struct node_status status;
-        core_node_status(core, rule->names[i], &status);
-        n_left +=
-            status.streaming && !node_is_down(core, rule->names[i]) && (lost & NODE_BIT(rule->names[i])) == 0;
+        n_left += node_status_of(core, rule->names[i]).streaming && !node_is_down(core, rule->names[i]) &&
+                  (lost & NODE_BIT(rule->names[i])) == 0;
     }
     return n_left >= rule->acks;
 }

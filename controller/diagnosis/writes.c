@@ -117,13 +117,11 @@ static int64_t find_stop_ms(const struct core *core, const struct opinion *obsta
 static bool may_old_primary_commit(const struct core *core)
 {
     const struct recovery *recovery = &core->record.recovery;
-    struct node_status old;
     if (recovery->kind != RECOVERY_FAILOVER || recovery->step != STEP_BEGUN ||
         recovery->old_primary >= NODES_MAX) {
         return false;
     }
-    core_node_status(core, recovery->old_primary, &old);
-    return old.verdict == VERDICT_UP;
+    return node_status_of(core, recovery->old_primary).verdict == VERDICT_UP;
 }
 
 void writes_judge(const struct core *core, struct writes *ret)

@@ -13,6 +13,7 @@
 #include "cluster/full_disk.h"
 #include "cluster/reasons.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -114,10 +115,8 @@ static nodeset find_running(const struct watch *watch, const struct core *core)
 {
     nodeset running = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        struct node_status status;
         if (*watch->contacts[i].name != '\0') {
-            core_node_status(core, i, &status);
-            running |= status.verdict == VERDICT_DOWN ? 0 : NODE_BIT(i);
+            running |= node_status_of(core, i).verdict == VERDICT_DOWN ? 0 : NODE_BIT(i);
         }
     }
     return running;

@@ -8,6 +8,7 @@
 #include "cluster/reasons.h"
 #include "cluster/stamp.h"
 #include "cluster/waits.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/agents/watch.h"
 
 enum {
@@ -336,7 +337,6 @@ void watch_report(struct watch *watch, const struct core *core, struct reconcile
     report_findings(watch, report);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         struct contact *contact = &watch->contacts[i];
-        struct node_status status;
         if (*contact->name == '\0' || strcmp(contact->name, core->record.nodes[i].spec.name) != 0) {
             continue;
         }
@@ -360,10 +360,9 @@ void watch_report(struct watch *watch, const struct core *core, struct reconcile
         report_suspects(contact, report);
         expiry_report(contact, report);
         /* A host that is down is reported as such. */
-        core_node_status(core, i, &status);
         const bool is_silent = !contact->has_answered &&
                                uv_now(watch->host->loop) - contact->heard_ms > SILENT_MS &&
-                               status.verdict == VERDICT_UP;
+                               node_status_of(core, i).verdict == VERDICT_UP;
         report_gauge(report, "pgregent_pooler_lists_stale",
                      "1 if the node's PgBouncer may have outdated users or rules.",
                      json_pack("{s:s}", "node", contact->name), has_stale_lists(contact, core, is_silent));

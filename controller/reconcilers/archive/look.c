@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/archiver.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/archive/watch.h"
 
 enum {
@@ -242,9 +243,7 @@ static uint32_t find_former(const struct core *core)
         recovery->old_primary == core->record.primary) {
         return NO_NODE;
     }
-    struct node_status status;
-    core_node_status(core, recovery->old_primary, &status);
-    return status.streaming ? recovery->old_primary : NO_NODE;
+    return node_status_of(core, recovery->old_primary).streaming ? recovery->old_primary : NO_NODE;
 }
 
 void archive_look(struct watch *watch, const struct core *core, void (*done)(struct action *action, int code))

@@ -9,6 +9,7 @@
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/queue.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/archive/watch.h"
 
 enum {
@@ -83,12 +84,10 @@ static void on_looked(struct action *action, int code)
 
 static bool can_look(const struct core *core)
 {
-    struct node_status status;
     if (!core->leads || !core->record.adopted || record_is_unsettled(&core->record)) {
         return false;
     }
-    core_node_status(core, core->record.primary, &status);
-    return status.verdict == VERDICT_UP;
+    return node_status_of(core, core->record.primary).verdict == VERDICT_UP;
 }
 
 static void look(struct watch *watch, const struct core *core)

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 #include "controller/reconcilers/settings/proposal.h"
@@ -107,12 +108,10 @@ bool backups_lack_repository(const struct backups *backups, const struct core *c
 
 bool backups_primary_is_up(const struct core *core)
 {
-    struct node_status status;
     if (!core->record.adopted || record_is_unsettled(&core->record)) {
         return false;
     }
-    core_node_status(core, core->record.primary, &status);
-    return status.verdict == VERDICT_UP;
+    return node_status_of(core, core->record.primary).verdict == VERDICT_UP;
 }
 
 uint32_t backups_choose_standby(const struct core *core, nodeset nodes)

@@ -7,6 +7,7 @@
 #include "base/json_each.h"
 #include "base/names.h"
 #include "base/timestamp.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 
@@ -236,9 +237,7 @@ static void suggest_restore(const struct backups *backups, const struct core *co
 {
     bool is_any_up = false;
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        struct node_status status;
-        core_node_status(core, i, &status);
-        is_any_up |= *backups_node_name(core, i) != '\0' && status.verdict != VERDICT_DOWN;
+        is_any_up |= *backups_node_name(core, i) != '\0' && node_status_of(core, i).verdict != VERDICT_DOWN;
     }
     if (!is_any_up && !core->record.paused && backups_find_agents(backups, core) != 0) {
         problem_list_add(

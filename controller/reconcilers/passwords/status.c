@@ -4,6 +4,7 @@
 #include "base/clock.h"
 #include "cluster/passwords.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/passwords/rotation.h"
 
 enum {
@@ -61,11 +62,9 @@ void rotation_gather(const struct rotation *rotation, const struct core *core,
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *node = &core->record.nodes[i];
-        struct node_status status;
         if (*node->spec.name != '\0' && !node->leaving) {
-            core_node_status(core, i, &status);
             add_holder(ret_facts, node->spec.name, &rotation->agents[i].word, now_ms)->is_needed =
-                status.verdict == VERDICT_UP;
+                node_status_of(core, i).verdict == VERDICT_UP;
         }
     }
 }

@@ -3,18 +3,12 @@
 #include "cluster/reasons.h"
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 
 static bool object(struct kept_problem *ret_why, struct problem problem)
 {
     problem_keep(ret_why, problem);
     return false;
-}
-
-static struct node_status status_of(const struct core *core, uint32_t node)
-{
-    struct node_status status;
-    core_node_status(core, node, &status);
-    return status;
 }
 
 nodeset fitness_in_service(const struct core *core)
@@ -23,7 +17,7 @@ nodeset fitness_in_service(const struct core *core)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct node *node = &core->record.nodes[i];
         if (node->spec.name[0] != '\0' && !node->leaving && !node->fenced &&
-            !(node->drained && status_of(core, i).verdict == VERDICT_DOWN)) {
+            !(node->drained && node_status_of(core, i).verdict == VERDICT_DOWN)) {
             nodes |= NODE_BIT(i);
         }
     }
@@ -35,7 +29,7 @@ nodeset fitness_delayed(const struct core *core)
     nodeset nodes = 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const struct seen *seen =
-            core->record.nodes[i].spec.name[0] == '\0' ? NULL : status_of(core, i).latest;
+            core->record.nodes[i].spec.name[0] == '\0' ? NULL : node_status_of(core, i).latest;
         nodes |= seen != NULL && seen->observation.in_recovery && seen->observation.apply_delay_ms > 0
                      ? NODE_BIT(i)
                      : 0;
@@ -46,7 +40,7 @@ nodeset fitness_delayed(const struct core *core)
 bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem *ret_why)
 {
     const struct node *it = &core->record.nodes[node];
-    const struct node_status status = status_of(core, node);
+    const struct node_status status = node_status_of(core, node);
     if (it->duty != DUTY_NONE && !core_host_is_silent(core, node)) {
         return object(ret_why, PROBLEM(.code = REASON_REPAIR_RUNNING, .subject = it->spec.name,
                                        .message = PHRASE("%s has to be %s", it->spec.name,
@@ -78,7 +72,7 @@ bool fitness_of_node(const struct core *core, uint32_t node, struct kept_problem
 static bool may_acknowledge(const struct core *core, uint32_t node)
 {
     const struct node *it = &core->record.nodes[node];
-    const struct node_status status = status_of(core, node);
+    const struct node_status status = node_status_of(core, node);
     /* One that has left the synchronous set for its impairment does not return by itself. */
     const bool is_impaired = core->fitness[node].is_impaired || core_lacks_data(core, node);
     return node != core->record.primary && it->spec.sync && !it->drained && status.streaming &&
@@ -110,7 +104,7 @@ bool fitness_of_cluster(const struct core *core, nodeset ignored, struct kept_pr
         }
         n_able += may_acknowledge(core, i) && (find_stand_ins(record) & NODE_BIT(i)) != 0;
         is_changing |= may_acknowledge(core, i) && rule->method == METHOD_ANY && rule->acks > 0 &&
-                       (pool & NODE_BIT(i)) != 0 && !status_of(core, i).synchronous;
+                       (pool & NODE_BIT(i)) != 0 && !node_status_of(core, i).synchronous;
     }
     if (is_changing || (rule->acks < record->settings.acks && rule->acks < n_able)) {
         return object(ret_why, PROBLEM(.code = "synchronous_set_changing",
@@ -128,7 +122,7 @@ bool fitness_commits_need(const struct core *core, uint32_t node)
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         n_able += (others & NODE_BIT(i)) != 0 && may_acknowledge(core, i);
     }
-    return status_of(core, node).synchronous && n_able < core->record.settings.acks;
+    return node_status_of(core, node).synchronous && n_able < core->record.settings.acks;
 }
 
 bool fitness_is_starting_up(const struct core *core, uint32_t node)

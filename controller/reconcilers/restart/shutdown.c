@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "controller/act/steps/notes.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/restart/steps.h"
 #include "controller/reconcilers/runner/conflicts.h"
@@ -38,13 +39,6 @@ static nodeset find_nodes(const struct core *core)
         nodes |= *node_name(core, i) != '\0' && !core->record.nodes[i].leaving ? NODE_BIT(i) : 0;
     }
     return nodes;
-}
-
-static enum verdict verdict_of(const struct core *core, uint32_t node)
-{
-    struct node_status status;
-    core_node_status(core, node, &status);
-    return status.verdict;
 }
 
 /* --- The operator's command */
@@ -85,7 +79,9 @@ static void take_order(struct shutdown *shutdown, const struct core *core, const
     }
     for (uint32_t i = 0; state->phase == SHUTDOWN_NONE && i < NODES_MAX; i++) {
         const struct node *node = &core->record.nodes[i];
-        state->left |= (node->fenced || node->drained) && verdict_of(core, i) != VERDICT_UP ? NODE_BIT(i) : 0;
+        state->left |= (node->fenced || node->drained) && node_status_of(core, i).verdict != VERDICT_UP
+                           ? NODE_BIT(i)
+                           : 0;
     }
     state->phase = is_stop ? SHUTDOWN_STOPPING : SHUTDOWN_STARTING;
     state->serial = (state->serial > shutdown->runner.mark ? state->serial : shutdown->runner.mark) + 1;
@@ -199,8 +195,9 @@ static bool note_result(struct round *round)
     shutdown->handled |= NODE_BIT(node);
     round->runner->since_ms = core->now_ms;
     /* A host that is off needs no stop, and a server that its host has started needs no agent. */
-    const bool is_off = verdict_of(core, node) == VERDICT_DOWN && !fitness_is_starting_up(core, node);
-    if (has_failed && !(is_stop ? is_off : verdict_of(core, node) == VERDICT_UP)) {
+    const bool is_off =
+        node_status_of(core, node).verdict == VERDICT_DOWN && !fitness_is_starting_up(core, node);
+    if (has_failed && !(is_stop ? is_off : node_status_of(core, node).verdict == VERDICT_UP)) {
         if (shutdown->failed == 0) {
             (void)snprintf(shutdown->error, sizeof shutdown->error, "%s did not %s: %.190s",
                            node_name(core, node), is_stop ? "stop" : "start", EXPLAIN(&round->runner->job));

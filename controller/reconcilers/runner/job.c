@@ -9,6 +9,7 @@
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "controller/core/status.h"
+#include "controller/diagnosis/nodes.h"
 #include "hooks/agent_call.h"
 
 void job_release(struct job *job)
@@ -53,9 +54,7 @@ void job_equip(struct action *action, const struct core *core)
     action->is_leading = true;
     action->description = options->describe == NULL ? NULL : options->describe(options->data, core);
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        struct node_status status;
-        core_node_status(core, i, &status);
-        action->replicas |= status.readable ? NODE_BIT(i) : 0;
+        action->replicas |= node_status_of(core, i).readable ? NODE_BIT(i) : 0;
         action->silent |= core_host_is_silent(core, i) ? NODE_BIT(i) : 0;
     }
 }

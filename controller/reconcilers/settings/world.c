@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/json_stream.h"
+#include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/fitness.h"
 #include "controller/reconcilers/settings/state.h"
@@ -15,13 +16,6 @@ enum {
     SCHEDULE_GRACE_MS = 600000, /* A restart that is later than this may fall into working hours. */
     RESTARTS_MAX = 4,           /* A failover or a pause ends one, and a limit that was held takes another. */
 };
-
-static struct node_status status_of(const struct core *core, uint32_t node)
-{
-    struct node_status status;
-    core_node_status(core, node, &status);
-    return status;
-}
 
 /* --- The agents */
 
@@ -69,7 +63,7 @@ static void describe_agent(const struct settings_state *state, const struct core
     const struct node_notes *notes = &state->nodes[i];
     const uint64_t now_ms = uv_now(state->host->loop);
     const uint64_t patience_ms =
-        status_of(core, i).verdict == VERDICT_UP ? AGENT_PATIENCE_MS : FIRST_CONTACT_MS;
+        node_status_of(core, i).verdict == VERDICT_UP ? AGENT_PATIENCE_MS : FIRST_CONTACT_MS;
     const json_t *said = notes->said;
     struct settings_node *node = &world->nodes[i];
     node->is_heard = said != NULL && notes->said_ms >= notes->changed_ms;
@@ -89,7 +83,8 @@ static void describe_agent(const struct settings_state *state, const struct core
 
 static bool is_up(const struct core *core, uint32_t node)
 {
-    return (fitness_in_service(core) & NODE_BIT(node)) != 0 && status_of(core, node).verdict == VERDICT_UP;
+    return (fitness_in_service(core) & NODE_BIT(node)) != 0 &&
+           node_status_of(core, node).verdict == VERDICT_UP;
 }
 
 nodeset world_surveyed_nodes(const struct core *core)
@@ -107,7 +102,7 @@ uint64_t world_view(const struct core *core)
     const nodeset nodes = world_surveyed_nodes(core);
     uint64_t hash = ((core->record.restart.version * prime ^ core->record.epoch) * prime ^ nodes) * prime;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
-        const struct seen *seen = (nodes & NODE_BIT(i)) == 0 ? NULL : status_of(core, i).latest;
+        const struct seen *seen = (nodes & NODE_BIT(i)) == 0 ? NULL : node_status_of(core, i).latest;
         for (const char *at = seen == NULL ? "" : seen->observation.pending_restart; *at != '\0'; at++) {
             hash = (hash ^ (unsigned char)*at) * prime;
         }
@@ -157,7 +152,7 @@ static bool needs_survey(const struct settings_state *state, const struct core *
     bool needs = json_object_size(json_object_get(trial, "parameters")) > 0;
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const json_t *said = state->nodes[i].said;
-        const struct seen *seen = said == NULL ? NULL : status_of(core, i).latest;
+        const struct seen *seen = said == NULL ? NULL : node_status_of(core, i).latest;
         needs |= json_object_size(json_object_get(said, "held")) > 0 ||
                  (seen != NULL && seen->observation.replay_paused &&
                   json_text_is(said, "state", "pending_restart"));
@@ -196,7 +191,7 @@ static void describe_restart(const struct settings_state *state, const struct co
     if (trial != NULL && world->state != VERSION_ROLLING_BACK && is_later && restart->failure[0] != '\0' &&
         restart->n_done < restart->n_steps && state->proven_restart_id != restart->id) {
         const uint32_t node = record_find(&core->record, restart->steps[restart->n_done].node);
-        if (node != NO_NODE && status_of(core, node).verdict == VERDICT_UP) {
+        if (node != NO_NODE && node_status_of(core, node).verdict == VERDICT_UP) {
             world->nodes[node].is_unconfirmed = true;
         }
     }
@@ -206,7 +201,7 @@ bool world_is_suspended(const struct core *core)
 {
     const struct record *record = &core->record;
     return !record->adopted || record->released || record->paused || record_is_unsettled(record) ||
-           status_of(core, record->primary).verdict != VERDICT_UP;
+           node_status_of(core, record->primary).verdict != VERDICT_UP;
 }
 
 bool world_is_overdue(const struct settings_state *state, const struct core *core)

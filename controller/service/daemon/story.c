@@ -10,6 +10,7 @@
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/hooks.h"
+#include "controller/diagnosis/nodes.h"
 
 enum {
     /* An older entry is being replayed after a restart, and is not news. */
@@ -76,13 +77,6 @@ static void warn(const struct core *core, const char *event, uint32_t node, stru
 static uint32_t newest_acks(const struct record *record)
 {
     return record->n_rules == 0 ? 0 : record_newest_rule(record)->acks;
-}
-
-static bool is_down(const struct core *core, uint32_t node)
-{
-    struct node_status status;
-    core_node_status(core, node, &status);
-    return status.verdict == VERDICT_DOWN || status.verdict == VERDICT_HUNG;
 }
 
 /* --- Failovers and switchovers. */
@@ -454,7 +448,7 @@ static void tell_result(struct story_task *task, const struct core *core, const 
     }
     bool is_expected =
         event->code == ERR_CANCELED ||
-        (node < NODES_MAX && is_down(core, node) &&
+        (node < NODES_MAX && node_is_down(core, node) &&
          (event->code == ERR_UNREACHABLE || event->code == ERR_NOT_LISTENING || event->code == ERR_CLOSED));
     bool is_news = !is_expected && (task->warned_ms == 0 || core->now_ms - task->warned_ms >= REPEAT_MS);
     task->warned_ms = is_news ? core->now_ms : task->warned_ms;
@@ -534,7 +528,7 @@ static void watch_standbys(struct story *story, const struct core *core)
             story->down &= ~NODE_BIT(i);
             tell(core, LOG_LEVEL_INFO, "standby.streaming", i, "standby %s is streaming from %s",
                  node->spec.name, name_of(core, record_acting_primary(record)));
-        } else if (!was_down && is_down(core, i)) {
+        } else if (!was_down && node_is_down(core, i)) {
             story->down |= NODE_BIT(i);
             warn(core, "standby.down", i,
                  PROBLEM(.code = "standby_down", .subject = node->spec.name,
@@ -550,7 +544,7 @@ static void watch_waiting(struct story *story, const struct core *core)
     const struct recovery *recovery = &record->recovery;
     bool is_unsettled = record_is_unsettled(record);
     bool is_blocked =
-        is_unsettled ? recovery->step < STEP_CHOSEN : record->adopted && is_down(core, record->primary);
+        is_unsettled ? recovery->step < STEP_CHOSEN : record->adopted && node_is_down(core, record->primary);
     uint32_t row = !core_is_waiting(core) || (record->paused && !is_blocked) ? 0 : core->reason_row;
     /* The reason may alternate between rows while a failover is blocked. */
     if (is_blocked != story->is_blocked || (row != story->waiting_row && !is_blocked)) {
