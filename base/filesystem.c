@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/memory.h"
 
 static int compare_names(const void *a, const void *b)
 {
@@ -86,6 +87,28 @@ bool write_all(int fd, const char *text)
         left -= (size_t)n;
     }
     return true;
+}
+
+static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
+{
+    errno = ENOSPC; /* What a short write means. */
+    return pwrite(fd, bytes, length, (off_t)offset) == (ssize_t)length;
+}
+
+bool file_overwrite(const char *path, size_t old, const char *text, bool is_durable)
+{
+    size_t length = strlen(text), size = length > old ? length : old;
+    char *padded = memset(allocate(size + 1), '\n', size);
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old) && (!is_durable || fsync(fd) == 0);
+    memcpy(padded, text, length + 1);
+    padded[length] = '\n';
+    is_written = is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0 &&
+                 (!is_durable || fsync(fd) == 0);
+    const int error = errno;
+    free(padded);
+    errno = error;
+    return close_keeping_errno(fd, is_written);
 }
 
 bool close_keeping_errno(int fd, bool is_good)

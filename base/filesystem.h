@@ -22,6 +22,10 @@ void path_keep_private(const char *path);
 
 bool write_all(int fd, const char *text);
 
+/* Rewrites a file of @old bytes in place. It is valid after each step: it first grows by empty lines, so that a full disk
+ * leaves the old content. */
+bool file_overwrite(const char *path, size_t old, const char *text, bool is_durable);
+
 /* Closes @fd unless it is negative, and returns @is_good. */
 bool close_keeping_errno(int fd, bool is_good);
 

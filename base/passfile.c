@@ -299,28 +299,6 @@ int passfile_load(const char *path, const char *user, struct passfile *ret_passf
     return rv;
 }
 
-static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
-{
-    errno = ENOSPC; /* What a short write means. */
-    return pwrite(fd, bytes, length, (off_t)offset) == (ssize_t)length;
-}
-
-/* The file is valid after each step. It first grows by empty lines, so that a full disk leaves the old content. */
-static int overwrite(const char *path, size_t old, const char *text, struct error *err)
-{
-    size_t length = strlen(text), size = length > old ? length : old;
-    char *padded = memset(allocate(size + 1), '\n', size);
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
-    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old) && fsync(fd) == 0;
-    memcpy(padded, text, length + 1);
-    padded[length] = '\n';
-    is_written =
-        is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0 && fsync(fd) == 0;
-    int rv = close_keeping_errno(fd, is_written) ? ERR_OK : fail(err, "write", path);
-    free(padded);
-    return rv;
-}
-
 int passfile_store(const char *path, const struct passfile *passfile,
                    const struct passfile_exception *exceptions, unsigned n_exceptions, struct error *err)
 {
@@ -330,7 +308,8 @@ int passfile_store(const char *path, const struct passfile *passfile,
         return rv;
     }
     char *text = passfile_format(old, passfile, exceptions, n_exceptions);
-    rv = strcmp(text, old) == 0 ? ERR_OK : overwrite(path, strlen(old), text, err);
+    rv = strcmp(text, old) == 0 || file_overwrite(path, strlen(old), text, true) ? ERR_OK
+                                                                                 : fail(err, "write", path);
     free(text);
     return rv;
 }

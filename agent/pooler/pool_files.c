@@ -113,28 +113,11 @@ static bool is_as_read(const struct file *file)
     return is;
 }
 
-static bool write_at(int fd, const char *bytes, size_t length, size_t offset)
-{
-    errno = ENOSPC; /* What a short write means. */
-    return pwrite(fd, bytes, length, (off_t)offset) == (ssize_t)length;
-}
-
-/* The file is valid after each step. It first grows by empty lines, so that a full disk leaves the old content. */
 static int overwrite(const struct file *file, const char *text, struct error *err)
 {
-    size_t length = strlen(text), old = (size_t)file->status.st_size, size = length > old ? length : old;
-    char *padded = memset(allocate(size + 1), '\n', size);
-    int fd = open(file->path, O_WRONLY | O_CLOEXEC);
-    bool is_written = fd >= 0 && write_at(fd, padded, size - old, old);
-    memcpy(padded, text, length + 1);
-    padded[length] = '\n';
-    is_written = is_written && write_at(fd, padded, size, 0) && ftruncate(fd, (off_t)length) == 0;
-    int rv = is_written ? ERR_OK : fail(err, "write", file->path);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    free(padded);
-    return rv;
+    return file_overwrite(file->path, (size_t)file->status.st_size, text, false)
+               ? ERR_OK
+               : fail(err, "write", file->path);
 }
 
 /* PgBouncer skips an auth_file whose size and time, in seconds, are what they were. A new password keeps the size. */
