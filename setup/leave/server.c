@@ -72,18 +72,10 @@ bool leave_knows_other_nodes(const struct leave *leave)
     return knows;
 }
 
-/* "" also if the server is down. */
-static const char *ask(const struct leave *leave, const char *query)
-{
-    struct session session = session_open(&leave->setup, "postgres", NULL);
-    const char *value = session_run(&session, "%s", query);
-    (void)session_close(&session);
-    return value;
-}
-
 const char *leave_find_followers(const struct leave *leave)
 {
-    return ask(leave, "SELECT string_agg(DISTINCT host(client_addr), ', ') FROM pg_stat_replication"
+    return server_ask(&leave->setup,
+                      "SELECT string_agg(DISTINCT host(client_addr), ', ') FROM pg_stat_replication"
                       " WHERE usename = '" REPLICATION_ROLE "'");
 }
 
@@ -102,7 +94,9 @@ static bool owns_standby_names(const struct leave *leave)
     return *auto_setting(leave, "pgregent.stamp") != '\0' ||
            (leave->outcome == OUTCOME_ALONE && setup_has_done(setup, "node") &&
             !setup->host.defers_adoption &&
-            strcmp(ask(leave, "SELECT count(*) FROM pg_stat_replication WHERE sync_priority > 0"), "0") == 0);
+            strcmp(
+                server_ask(&leave->setup, "SELECT count(*) FROM pg_stat_replication WHERE sync_priority > 0"),
+                "0") == 0);
 }
 
 static bool plan_settings(struct leave *leave)

@@ -76,11 +76,9 @@ const char *user_list_set(const char *text, const char *user, const char *verifi
 /* PgBouncer needs the very verifier that PostgreSQL has, and one that an operator has set has a random salt. */
 static const char *find_controller_verifier(const struct setup *setup)
 {
-    struct session session = session_open(setup, "postgres", NULL);
     const char *verifier =
-        session_run(&session, "SELECT rolpassword FROM pg_authid WHERE rolname = '" CONTROLLER_ROLE "'"
-                              " AND rolpassword ~ '^SCRAM-SHA-256[$:+/=0-9A-Za-z]+$'");
-    (void)session_close(&session);
+        server_ask(setup, "SELECT rolpassword FROM pg_authid WHERE rolname = '" CONTROLLER_ROLE "'"
+                          " AND rolpassword ~ '^SCRAM-SHA-256[$:+/=0-9A-Za-z]+$'");
     /* A delayed standby may have none yet, or an old one. */
     return *verifier != '\0' && !setup->host.is_delayed ? verifier
                                                         : verifier_format(setup->bundle.controller_password);

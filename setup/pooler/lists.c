@@ -29,24 +29,16 @@ enum { WAIT_MS = 30000, GRACE_MS = 2000, POLL_US = 50000 };
 /* Those that only `*` can serve: see database_is_listable() in the agent. */
 static const char *find_unlistable(const struct setup *setup)
 {
-    struct session session = session_open(setup, "postgres", NULL);
-    const char *names =
-        session_run(&session, "SELECT string_agg(to_json(datname)::text, ', ') FROM pg_database"
-                              " WHERE datallowconn AND NOT datistemplate"
-                              " AND datname COLLATE \"C\" !~ '^[A-Za-z0-9_.-]+$'");
-    (void)session_close(&session);
-    return names;
+    return server_ask(setup, "SELECT string_agg(to_json(datname)::text, ', ') FROM pg_database"
+                             " WHERE datallowconn AND NOT datistemplate"
+                             " AND datname COLLATE \"C\" !~ '^[A-Za-z0-9_.-]+$'");
 }
 
 static const char *find_privileged_members(const struct setup *setup)
 {
-    struct session session = session_open(setup, "postgres", NULL);
-    const char *names =
-        session_run(&session, "SELECT string_agg(to_json(rolname)::text, ', ') FROM pg_authid"
-                              " WHERE rolcanlogin AND rolpassword IS NOT NULL AND NOT rolsuper"
-                              " AND NOT rolreplication AND oid IN (" PRIVILEGED_ROLES_SQL ")");
-    (void)session_close(&session);
-    return names;
+    return server_ask(setup, "SELECT string_agg(to_json(rolname)::text, ', ') FROM pg_authid"
+                             " WHERE rolcanlogin AND rolpassword IS NOT NULL AND NOT rolsuper"
+                             " AND NOT rolreplication AND oid IN (" PRIVILEGED_ROLES_SQL ")");
 }
 
 static bool plan_lists(struct setup *setup)

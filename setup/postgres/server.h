@@ -58,6 +58,8 @@ const char **session_column(struct session *session, const char *format, ...)
 /* The first of them, or "". */
 const char *session_run(struct session *session, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* The same in a session of its own. "" also if the server is down. */
+const char *server_ask(const struct setup *setup, const char *query);
 /* Creates or alters the role @name, which needs no escapes. No log gets the @verifier. */
 void session_put_role(struct session *session, const char *name, const char *options, const char *verifier);
 bool session_holds(struct session *session, const char *condition);

@@ -54,6 +54,14 @@ const char *session_run(struct session *session, const char *format, ...)
     return value == NULL ? "" : value;
 }
 
+const char *server_ask(const struct setup *setup, const char *query)
+{
+    struct session session = session_open(setup, "postgres", NULL);
+    const char *value = session_run(&session, "%s", query);
+    (void)session_close(&session);
+    return value;
+}
+
 void session_put_role(struct session *session, const char *name, const char *options, const char *verifier)
 {
     const char *verb =
