@@ -27,7 +27,6 @@
 #define SPACE_CHECK_MS      5000
 
 struct raftlog {
-    uv_loop_t *loop;
     struct raftlog_callbacks callbacks;
     struct raftlog_member self;
     struct raftlog_release release;
@@ -404,7 +403,6 @@ int raftlog_open(uv_loop_t *loop, const struct raftlog_options *given,
     struct history history = {0};
     options.election_timeout_ms =
         options.election_timeout_ms != 0 ? options.election_timeout_ms : ELECTION_TIMEOUT_MS;
-    r->loop = loop;
     r->callbacks = *callbacks;
     r->self = options.self;
     r->release = options.release;
