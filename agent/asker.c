@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "agent/files.h"
 #include "agent/postmaster.h"
 
 void asker_hang_up(struct asker *asker)

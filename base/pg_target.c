@@ -1,7 +1,6 @@
 #include "base/pg_target.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/pg_options.h"

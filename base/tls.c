@@ -18,7 +18,6 @@
 #include <sys/socket.h>
 
 #include "base/address.h"
-#include "base/clock.h"
 #include "base/revoked.h"
 #include "base/validity.h"
 

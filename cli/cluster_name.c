@@ -1,5 +1,4 @@
 /* CLUSTER may be left out while the controllers manage a single cluster. */
-#include <string.h>
 
 #include "cli/command.h"
 #include "cluster/reasons.h"

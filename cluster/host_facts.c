@@ -1,7 +1,6 @@
 #include "cluster/host_facts.h"
 
 #include "base/json_stream.h"
-#include "base/text.h"
 
 enum { FACTS_MAX = 150, FAULTY_FACTS_MAX = 200 }; /* They have to fit into one message. */
 

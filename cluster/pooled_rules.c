@@ -1,7 +1,5 @@
 #include "cluster/pooled_rules.h"
 
-#include <string.h>
-
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/hba.h"

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/json_each.h"
-#include "base/json_stream.h"
 #include "base/names.h"
 #include "cluster/declaration.h"
 #include "cluster/hba.h"

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "base/memory.h"
-#include "cluster/stamp.h"
 
 static void put_text(FILE *out, const char *name, const char *value)
 {

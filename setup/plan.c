@@ -1,9 +1,7 @@
 /* The saved decisions, and the running of steps. */
 #include <fcntl.h>
 #include <stdarg.h>
-#include <string.h>
 #include <sys/file.h>
-#include <unistd.h>
 
 #include "base/failpoint.h"
 #include "base/json_stream.h"

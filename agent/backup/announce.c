@@ -8,7 +8,6 @@
 #include "agent/backup/wal_scan.h"
 #include "agent/wal/wal.h"
 #include "base/json_each.h"
-#include "base/json_stream.h"
 #include "base/memory.h"
 
 /* Only the node that has begun the timeline is sure to have the cluster's version of it. */

@@ -5,7 +5,6 @@
  *
  * Files of those names beside the copy mark the first steps. After that, the place of the files tells how far it is, so a
  * repeated request continues where a killed worker stopped. */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +17,6 @@
 #include "agent/backup/seek.h"
 #include "agent/backup/task.h"
 #include "agent/data/aside.h"
-#include "agent/data/places.h"
 #include "agent/repair/clone.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"

@@ -1,6 +1,5 @@
 /* The last WAL of a timeline that a restore ends. The undo of that restore needs all of it. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "agent/backup/actions.h"
 #include "agent/data/aside.h"

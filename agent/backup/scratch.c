@@ -14,7 +14,6 @@
 #include "agent/data/places.h"
 #include "agent/postmaster.h"
 #include "agent/repair/inventory.h"
-#include "agent/repository/listing.h"
 #include "agent/server/server.h"
 #include "agent/wal/wal.h"
 #include "base/clock.h"

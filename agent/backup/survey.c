@@ -1,7 +1,6 @@
 #include "agent/backup/survey.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/task.h"

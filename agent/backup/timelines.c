@@ -4,7 +4,6 @@
 
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/survey.h"
-#include "agent/repository/listing.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/memory.h"

@@ -9,7 +9,6 @@
 #include "agent/configure/rollback.h"
 #include "agent/configure/staging.h"
 #include "agent/server/journal.h"
-#include "agent/server/node.h"
 #include "agent/worker/local.h"
 #include "base/block.h"
 #include "base/json_stream.h"

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "agent/server/server.h"
-#include "agent/settings.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/json_each.h"

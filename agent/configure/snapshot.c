@@ -1,6 +1,5 @@
 #include "agent/configure/snapshot.h"
 
-#include <errno.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>

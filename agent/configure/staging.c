@@ -12,7 +12,6 @@
 #include "agent/server/server.h"
 #include "agent/settings.h"
 #include "base/block.h"
-#include "base/json_stream.h"
 #include "cluster/declaration.h"
 #include "cluster/nocancel.h"
 

@@ -16,7 +16,6 @@
 #include "agent/server/server.h"
 #include "agent/settings.h"
 #include "base/json_each.h"
-#include "base/json_stream.h"
 
 #define KEPT_PREFIX "/before-restore-"
 

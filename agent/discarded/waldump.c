@@ -4,8 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/files.h"
-#include "agent/worker/program.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "base/position.h"

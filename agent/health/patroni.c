@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/files.h"
 #include "agent/health/checks.h"
 #include "base/clock.h"
 #include "base/json_stream.h"

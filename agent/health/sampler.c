@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/files.h"
 #include "agent/postmaster.h"
 #include "agent/settings.h"
 #include "base/clock.h"

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "agent/asker.h"
 #include "agent/declared.h"
@@ -15,7 +14,6 @@
 #include "base/block.h"
 #include "base/clock.h"
 #include "base/memory.h"
-#include "base/pg_conninfo.h"
 #include "cluster/nocancel.h"
 
 enum { TIMEOUT_MS = 5000, RETRY_MS = 10000, LIBRARY_SIZE_MAX = 1 << 20 };

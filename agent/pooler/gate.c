@@ -1,6 +1,5 @@
 #include "agent/pooler/gate.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

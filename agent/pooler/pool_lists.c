@@ -6,7 +6,6 @@
 #include <string.h>
 #include <uv.h>
 
-#include "agent/files.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
 #include "cluster/pool_lists.h"

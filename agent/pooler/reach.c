@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/files.h"
 #include "base/clock.h"
 
 enum { ATTEMPT_MS = 1000 };

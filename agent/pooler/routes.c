@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "agent/files.h"
 #include "base/json_stream.h"
 #include "cluster/pool_lists.h"
 

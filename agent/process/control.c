@@ -6,7 +6,6 @@
 #include "agent/answer.h"
 #include "agent/backup/task.h"
 #include "agent/discarded/kept.h"
-#include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/health/peers.h"
 #include "agent/lock.h"

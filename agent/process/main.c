@@ -28,7 +28,6 @@
 #include "agent/supervisor/requests.h"
 #include "agent/supervisor/supervisor.h"
 #include "agent/wal/slot_files.h"
-#include "agent/worker/job.h"
 #include "base/certificate_check.h"
 #include "vip/message.h"
 

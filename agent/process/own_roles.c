@@ -13,7 +13,6 @@
 #include <string.h>
 
 #include "agent/asker.h"
-#include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/process/parts.h"
 #include "base/clock.h"

@@ -1,6 +1,5 @@
 #include "agent/process/ports.h"
 
-#include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/pooler/pooler.h"
 #include "agent/process/direct.h"

@@ -5,7 +5,6 @@
 #include <sys/statvfs.h>
 
 #include "agent/data/places.h"
-#include "agent/files.h"
 #include "agent/health/storage.h"
 #include "agent/process/parts.h"
 #include "base/clock.h"

@@ -1,5 +1,4 @@
 /* Passes the decision's orders to pgregent-vip, and its answers to the decision and the leader. */
-#include <string.h>
 
 #include "agent/health/health.h"
 #include "agent/process/parts.h"

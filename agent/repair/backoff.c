@@ -1,7 +1,6 @@
 #include "agent/repair/backoff.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>

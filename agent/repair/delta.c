@@ -10,7 +10,6 @@
 #include "agent/repair/supply.h"
 #include "agent/repository/listing.h"
 #include "agent/repository/store.h"
-#include "agent/server/node.h"
 #include "agent/server/wal_archive.h"
 #include "base/clock.h"
 #include "base/json_stream.h"

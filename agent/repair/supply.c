@@ -1,7 +1,6 @@
 #include "agent/repair/supply.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "agent/server/journal.h"
 #include "agent/server/server.h"

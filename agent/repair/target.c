@@ -1,7 +1,6 @@
 #include "agent/repair/target.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

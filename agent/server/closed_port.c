@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "agent/barrier/barrier.h"
-#include "agent/files.h"
 #include "agent/health/health.h"
 #include "agent/server/server.h"
 #include "base/clock.h"

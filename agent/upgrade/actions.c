@@ -13,7 +13,6 @@
 #include "agent/server/node.h"
 #include "agent/server/primary.h"
 #include "agent/server/server.h"
-#include "agent/settings.h"
 #include "agent/upgrade/internal.h"
 #include "agent/upgrade/upgrade.h"
 #include "agent/wal/wal.h"

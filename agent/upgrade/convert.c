@@ -1,9 +1,6 @@
 /* Runs initdb and pg_upgrade: for the check, on a copy of the schema, and for real. */
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

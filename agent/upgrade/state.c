@@ -8,7 +8,6 @@
 
 #include "agent/data/places.h"
 #include "agent/lock.h"
-#include "agent/postmaster.h"
 #include "agent/server/journal.h"
 #include "agent/upgrade/internal.h"
 #include "agent/worker/local.h"

@@ -15,7 +15,6 @@
 #include "agent/wal/pusher.h"
 #include "agent/worker/program.h"
 #include "base/clock.h"
-#include "base/json_stream.h"
 
 #define HOLD_PATH(config)    TEXT("%s/archiver", (config)->run_dir)
 #define SUSPECT_PATH(config) TEXT("%s/suspect", (config)->state_dir)

@@ -1,6 +1,5 @@
 /* Root defines a repository by writing it into the state of this host's agent, so its keys pass no controller
  * (cluster/repository.h). */
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 

@@ -1,5 +1,4 @@
 /* Both sides of a container's port 7434. The secret is a token that every member accepts, and that never expires. */
-#include <string.h>
 
 #include "base/problem_json.h"
 #include "cli/setup/internal.h"

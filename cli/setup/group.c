@@ -5,7 +5,6 @@
 #include "cli/operation.h"
 #include "cli/setup/internal.h"
 #include "setup/files/spec_edit.h"
-#include "setup/pooler/pooler.h"
 
 enum { PATIENCE_MS = 60000, READINESS_MS = 30000, FORMAT_OF_0_2_0 = 2 };
 

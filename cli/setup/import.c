@@ -6,7 +6,6 @@
 #include "base/container.h"
 #include "cli/setup/internal.h"
 #include "cluster/declaration.h"
-#include "cluster/reasons.h"
 #include "setup/patroni/patroni.h"
 #include "yaml/tree.h"
 

@@ -1,5 +1,4 @@
 /* invite: tokens and bundles, from the host that has the CA. */
-#include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>

@@ -15,8 +15,6 @@
 #include "cli/setup/rotation.h"
 #include "setup/credentials/pem.h"
 #include "setup/credentials/renewal.h"
-#include "setup/pooler/pooler.h"
-#include "setup/postgres/server.h"
 #include "setup/services/releases.h"
 
 enum { MESSAGE_SIZE_MAX = 65536, LOCK_WAIT_MS = 10000 };

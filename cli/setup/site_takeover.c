@@ -2,7 +2,6 @@
  *
  * The stamps come first, in the order of the nodes' names. So of two hosts that try at once, one is refused before it
  * has changed anything. All else is the controller's ordinary failover. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"

@@ -1,5 +1,4 @@
 /* --vip: the step that gives this host the cluster's virtual address, another one, or none. */
-#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 

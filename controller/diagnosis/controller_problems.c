@@ -1,6 +1,4 @@
 /* The problems of the group of controllers. */
-#include <stdio.h>
-#include <string.h>
 
 #include "base/container.h"
 #include "controller/diagnosis/internal.h"

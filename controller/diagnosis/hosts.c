@@ -1,6 +1,5 @@
 /* What runs on which host, and whether a whole host is silent. Parts share a host if their addresses name it alike, as
  * those from `init` do. */
-#include <stdio.h>
 #include <string.h>
 
 #include "base/address.h"

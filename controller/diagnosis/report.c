@@ -1,6 +1,4 @@
 /* Helpers for wording a problem. */
-#include <stdio.h>
-#include <string.h>
 
 #include "base/problem_json.h"
 #include "controller/diagnosis/internal.h"

@@ -1,6 +1,5 @@
 #include "controller/diagnosis/sites.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "base/address.h"

@@ -1,12 +1,9 @@
 #include "setup/patroni/keys.h"
 
 #include <fnmatch.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/json_stream.h"
 #include "setup/host/text.h"
-#include "setup/patroni/parse.h"
 #include "setup/patroni/translate.h"
 
 enum place {

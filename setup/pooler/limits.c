@@ -1,7 +1,6 @@
 /* The step that corrects the timeouts of a PgBouncer that release 0.2.0 has set up. */
 #include "setup/pooler/pooler.h"
 #include "setup/pooler/user.h"
-#include "setup/postgres/server.h"
 
 /* Its timeouts cut a client that paused for two seconds. Lines that the operator has edited stay. */
 static const char *replace_timeouts(const struct setup *setup, const char *ini)

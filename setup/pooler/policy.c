@@ -4,13 +4,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/hba.h"
 #include "cluster/lockout.h"
 #include "cluster/pool_lists.h"
 #include "cluster/pooled_rules.h"
-#include "setup/files/pooler_ini.h"
 #include "setup/pooler/console.h"
-#include "setup/pooler/user.h"
 #include "setup/postgres/client_access.h"
 #include "setup/postgres/server.h"
 

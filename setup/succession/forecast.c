@@ -1,5 +1,4 @@
 /* What a takeover may lose. It errs on the side of doubt: controller/core/record_takeover.c has the exact rule. */
-#include <string.h>
 
 #include "base/json_each.h"
 #include "base/json_stream.h"

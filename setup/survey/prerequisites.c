@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/xattr.h>
-#include <unistd.h>
 
 #include "base/container.h"
 #include "base/setting.h"

@@ -1,5 +1,4 @@
 /* Inspects the host and decides what to do with it. Nothing here changes anything. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/container.h"

@@ -7,7 +7,6 @@
 #include "controller/act/steps/configure.h"
 #include "controller/act/steps/conninfo.h"
 #include "controller/act/steps/notes.h"
-#include "controller/act/steps/slots.h"
 #include "controller/act/steps/upstream.h"
 #include "controller/diagnosis/check/inspection.h"
 

@@ -1,12 +1,10 @@
 /* Runs the checks: all nodes are asked at the same time, then compared, and then the hooks are asked. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/memory.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/hooks.h"
-#include "controller/act/steps/slots.h"
 #include "controller/core/status.h"
 #include "controller/diagnosis/check/inspection.h"
 

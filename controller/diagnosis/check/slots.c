@@ -1,5 +1,4 @@
 /* Would the consumers of replication slots get through a failover? See docs/reference/slots.md. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,7 +1,6 @@
 /* Warns before a certificate on a node's host expires. The agent's last word counts even while it is unreachable,
  * because an expired certificate makes it so. */
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/json_stream.h"

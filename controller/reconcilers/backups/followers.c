@@ -1,6 +1,5 @@
 /* While one node makes the copy for a restore, each other node makes its own, so that it can stream as soon as the
  * restored primary runs (agent/repair/prepared.h). A node whose copy fails or is late is cloned instead. */
-#include <string.h>
 
 #include "controller/core/status.h"
 #include "controller/reconcilers/backups/internal.h"

@@ -1,7 +1,5 @@
 #include "controller/reconcilers/backups/reconciler.h"
 
-#include <string.h>
-
 #include "controller/reconcilers/backups/internal.h"
 
 /* --- Orders */

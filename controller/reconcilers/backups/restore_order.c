@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/names.h"
 #include "controller/diagnosis/problem_list.h"
 #include "controller/reconcilers/backups/internal.h"
 

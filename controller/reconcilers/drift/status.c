@@ -1,7 +1,5 @@
 #include "controller/reconcilers/drift/status.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/json_each.h"

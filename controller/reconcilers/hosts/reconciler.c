@@ -13,7 +13,6 @@
 #include "cluster/host_facts.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
-#include "controller/core/status.h"
 #include "controller/reconcilers/hosts/compare.h"
 
 enum {

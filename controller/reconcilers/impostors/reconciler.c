@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "controller/act/steps/impostor.h"
-#include "controller/core/status.h"
 
 enum {
     SENDERS_TO_REPORT = 2, /* One may be a connection that the standby itself has left behind. */

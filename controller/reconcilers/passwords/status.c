@@ -3,7 +3,6 @@
 
 #include "base/clock.h"
 #include "cluster/passwords.h"
-#include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/passwords/rotation.h"
 

@@ -5,13 +5,10 @@
  * pool by session, and would have to spare a server connection for that. */
 #include "controller/reconcilers/path/reconciler.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/memory.h"
 #include "base/pg_session.h"
 #include "cluster/probe_role.h"
 #include "controller/act/action/engine.h"

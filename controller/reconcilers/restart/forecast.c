@@ -3,13 +3,11 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/memory.h"
 #include "controller/act/action/action.h"
 #include "controller/act/action/queue.h"
 #include "controller/act/steps/hooks.h"
-#include "controller/core/status.h"
 #include "controller/reconcilers/restart/impact.h"
 #include "controller/reconcilers/runner/job.h"
 

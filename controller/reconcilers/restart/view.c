@@ -1,7 +1,6 @@
 #include "controller/reconcilers/restart/view.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/clock.h"

@@ -1,7 +1,6 @@
 #include "controller/reconcilers/runner/conflicts.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 #include "base/json_stream.h"
 #include "cluster/reasons.h"

@@ -9,7 +9,6 @@
 #include "cluster/agent_protocol.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
-#include "cluster/reasons.h"
 #include "controller/reconcilers/restart/configure.h"
 #include "controller/reconcilers/restart/logins.h"
 #include "controller/reconcilers/restart/steps.h"

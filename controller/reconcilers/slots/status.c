@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "cluster/reasons.h"
 #include "controller/reconcilers/slots/carried.h"

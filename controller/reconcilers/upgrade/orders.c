@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cluster/reasons.h"
-#include "controller/core/status.h"
 #include "controller/reconcilers/upgrade/internal.h"
 #include "controller/reconcilers/upgrade/reconciler.h"
 

@@ -1,6 +1,5 @@
 #include "controller/reconcilers/upgrade/reconciler.h"
 
-#include "cluster/reasons.h"
 #include "controller/reconcilers/upgrade/internal.h"
 
 static void answer_order(void *self, const struct core *core)

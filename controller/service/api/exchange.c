@@ -1,7 +1,6 @@
 /* What every handler needs of its exchange: the cluster, a request to the core, and the answer. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/timestamp.h"

@@ -1,5 +1,4 @@
 /* What has happened to a cluster: recoveries, runs of hooks, and what else people should hear of. */
-#include <stdio.h>
 #include <string.h>
 
 #include "base/json_each.h"

@@ -1,5 +1,4 @@
 /* Planned work: rolling restarts and scheduled switchovers. */
-#include <stdio.h>
 #include <string.h>
 
 #include "controller/service/api/internal.h"

@@ -1,5 +1,4 @@
 /* GET /v1/openapi.json: openapi.yaml, which the build embeds, converted to JSON. */
-#include <string.h>
 #include <yaml.h>
 
 #include "base/embedded.h"

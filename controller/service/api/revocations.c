@@ -1,6 +1,5 @@
 /* The certificates of removed hosts (base/revoked.h). */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/revoked.h"

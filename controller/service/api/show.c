@@ -1,5 +1,4 @@
 /* Values that several answers contain. */
-#include "base/clock.h"
 #include "base/problem_json.h"
 #include "controller/service/api/internal.h"
 

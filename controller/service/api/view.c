@@ -1,6 +1,5 @@
 /* What people and scripts see of a cluster: the record and the observations in the words of docs/reference/api.md.
  * Unknown is null. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

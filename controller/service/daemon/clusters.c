@@ -1,6 +1,5 @@
 #include "controller/service/daemon/clusters.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 

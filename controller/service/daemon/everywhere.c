@@ -8,7 +8,6 @@
 #include "cluster/skip_list.h"
 #include "controller/core/schema.h"
 #include "controller/service/daemon/pause_start.h"
-#include "controller/core/status.h"
 
 /* A round is one command at the leader: its own run, and one answer from each other controller. A controller
  * that is out of reach or silent keeps a `switch` from being done, so it is tried again; `pause`, `fence` and `veto` do

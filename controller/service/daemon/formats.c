@@ -1,8 +1,6 @@
 #include "controller/service/daemon/formats.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/json_stream.h"
 #include "base/memory.h"

@@ -12,7 +12,6 @@
 #include "base/problem_json.h"
 #include "cluster/reasons.h"
 #include "controller/act/action/engine.h"
-#include "controller/act/executor/executor.h"
 #include "controller/diagnosis/quorum.h"
 #include "health/health.h"
 

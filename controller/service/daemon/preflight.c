@@ -8,7 +8,6 @@
 #include "base/memory.h"
 #include "cluster/reasons.h"
 #include "controller/core/schema.h"
-#include "controller/core/status.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/diagnosis/quorum.h"
 

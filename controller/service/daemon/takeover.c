@@ -1,7 +1,6 @@
 #include "controller/service/daemon/takeover.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "base/tls.h"
