@@ -1,7 +1,7 @@
 """The two ways to act on a node, ssh-node and pgregent-agent, behind one function. A test stands in for the controller.
 
 A module that imports `fixture_way` runs each test both ways, unless it is marked `ssh_only` or `agent_only`. In CI
-the run with ssh-node waits for its turn, unless the test is marked `both_in_ci` or `ssh_only_in_ci`.
+the run with ssh-node is on request, unless the test is marked `both_in_ci` or `ssh_only_in_ci`.
 """
 import json
 import socket
