@@ -135,3 +135,24 @@ def test_every_host_names_a_broken_link(lab):
     client.wait_write(db1.address)
     lab.heal()
     assert site.verdict().sound
+
+
+@pytest.mark.on_request
+def test_a_controller_with_a_wrong_password_does_not_stay_the_leader(lab):
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    client = site.client()
+    db2.run("sed -i -E '/^#/d; s/:pgregent:.*/:pgregent:wrong/' /etc/pgregent/pgpass")
+    wait_status(db1, "controller db2 cannot manage")
+
+    def lead():
+        wait_for(lambda: db2.status()["leader"] == "db2" or not db2.run("pgregent controller transfer db2", expect=None),
+                 "db2 leads")
+
+    lead()
+    wait_status(db1, r"can fail over now: yes.*leader db[13]")
+    lead()
+    with site.without_power(db1):
+        client.wait_write(other_than=db1.address)
+        assert db2.status()["leader"] == "db3"
+    assert site.verdict().sound

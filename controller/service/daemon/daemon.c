@@ -419,6 +419,7 @@ static void place_leadership(struct daemon *daemon)
 {
     struct raftlog_status status;
     struct members members;
+    unsigned locked_out = 0;
     uint64_t now_ms = clock_now_ms();
     if (!daemon->membership.is_leader || daemon->yield.data != NULL || now_ms < daemon->leadership_due_ms) {
         return;
@@ -428,17 +429,21 @@ static void place_leadership(struct daemon *daemon)
     members.n = raftlog_members(daemon->membership.raftlog, members.list, RAFTLOG_MEMBERS_MAX);
     for (unsigned i = 0; i < members.n; i++) {
         placements_find(&daemon->placements, &members.list[i], &members.placements[i]);
+        locked_out |= monitor_is_locked_out(daemon->monitor, members.list[i].id) ? 1U << i : 0;
     }
     const struct leadership_input input = {.raft = &status,
                                            .members = &members,
                                            .cores = (const struct core *const *)daemon->clusters.cores,
                                            .n_cores = daemon->clusters.n_cores,
+                                           .locked_out = locked_out,
                                            .has_requests = daemon->requests.waiters != NULL ||
                                                            daemon->preflights.running != NULL,
                                            .now_ms = now_ms};
     uint32_t heir_id = leadership_decide(&daemon->leadership, &input);
     if (heir_id != 0) {
-        yield_to(daemon, heir_id, "it is nearer to the servers");
+        yield_to(daemon, heir_id,
+                 leadership_is_locked_out(&input) ? "a server refuses this controller's login"
+                                                  : "it is nearer to the servers");
     }
 }
 

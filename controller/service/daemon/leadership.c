@@ -11,11 +11,15 @@ enum {
 };
 
 /* A witness comes after the other controllers of its site. One without a site is presumably in another. */
-enum distance { NEAR, NEAR_WITNESS, FAR, FAR_WITNESS };
+enum distance { NEAR, NEAR_WITNESS, FAR, FAR_WITNESS, LOCKED_OUT };
 
-static enum distance find_distance(const struct leadership_input *input, const struct placement *placement)
+static enum distance find_distance(const struct leadership_input *input, size_t member)
 {
+    const struct placement *placement = &input->members->placements[member];
     bool has_sites = false, is_beside = false;
+    if ((input->locked_out >> member & 1) != 0) {
+        return LOCKED_OUT;
+    }
     for (unsigned c = 0; c < input->n_cores; c++) {
         for (uint32_t i = 0; i < NODES_MAX; i++) {
             const struct node_spec *node = &input->cores[c]->record.nodes[i].spec;
@@ -28,6 +32,17 @@ static enum distance find_distance(const struct leadership_input *input, const s
         return is_beside ? NEAR_WITNESS : FAR_WITNESS;
     }
     return is_beside || !has_sites || placement->site[0] == '\0' ? NEAR : FAR;
+}
+
+static enum distance find_own_distance(const struct leadership_input *input)
+{
+    const struct raftlog_member *self = members_find_id(input->members, input->raft->self_id);
+    return self == NULL ? NEAR : find_distance(input, (size_t)(self - input->members->list));
+}
+
+bool leadership_is_locked_out(const struct leadership_input *input)
+{
+    return find_own_distance(input) == LOCKED_OUT;
 }
 
 /* The nodes that have answered the controller @id lately. */
@@ -72,14 +87,12 @@ static bool is_on_primarys_host(const struct leadership_input *input, const char
 static uint32_t find_heir(const struct leadership *leadership, const struct leadership_input *input)
 {
     const struct members *members = input->members;
-    const struct raftlog_member *self = members_find_id(members, input->raft->self_id);
-    enum distance own =
-        self == NULL ? NEAR : find_distance(input, &members->placements[self - members->list]);
+    const enum distance own = find_own_distance(input);
     uint32_t best_id = 0;
     unsigned best_rank = 0;
     for (unsigned i = 0; own != NEAR && i < members->n; i++) {
         const struct raftlog_member *member = &members->list[i];
-        enum distance distance = find_distance(input, &members->placements[i]);
+        enum distance distance = find_distance(input, i);
         unsigned rank = 4 * (unsigned)distance + (member->id == leadership->asked_id ? 2U : 0U) +
                         (is_on_primarys_host(input, member->name) ? 1U : 0U);
         if (distance < own && (best_id == 0 || rank < best_rank) && is_able(input, member->id)) {
@@ -138,8 +151,10 @@ static bool has_work(const struct leadership_input *input)
 uint32_t leadership_decide(struct leadership *leadership, const struct leadership_input *input)
 {
     const uint64_t now_ms = input->now_ms, health = describe_health(input);
-    const uint64_t wait_ms = (uint64_t)LEADERSHIP_SETTLE_MS << leadership->n_returns;
-    const uint32_t heir_id = is_moving_servers(input) ? 0 : find_heir(leadership, input);
+    const bool is_urgent = leadership_is_locked_out(input);
+    const uint64_t wait_ms = (uint64_t)(is_urgent ? LEADERSHIP_LOCKED_OUT_MS : LEADERSHIP_SETTLE_MS)
+                             << leadership->n_returns;
+    const uint32_t heir_id = !is_urgent && is_moving_servers(input) ? 0 : find_heir(leadership, input);
     if (heir_id != leadership->heir_id || health != leadership->health ||
         input->raft->term != leadership->term) {
         leadership->heir_id = heir_id;
@@ -151,7 +166,7 @@ uint32_t leadership_decide(struct leadership *leadership, const struct leadershi
         leadership->asked_id = 0;
         leadership->n_returns = 0;
     }
-    if (heir_id == 0 || now_ms - leadership->since_ms < wait_ms || has_work(input)) {
+    if (heir_id == 0 || now_ms - leadership->since_ms < wait_ms || (!is_urgent && has_work(input))) {
         return 0;
     }
     leadership->n_returns += leadership->n_returns < RETURNS_MAX;

@@ -2,14 +2,17 @@
  * takes several round trips to a server.
  *
  * How near a controller is follows only from the configuration, and not from which node is the primary or is up. So
- * leadership moves in one direction, and a near leader is never replaced. */
+ * leadership moves in one direction, and a near leader is never replaced.
+ *
+ * A controller that cannot log in to a server comes after all others. It could finish no recovery, so it hands on even
+ * during one. */
 #ifndef DAEMON_LEADERSHIP_H
 #define DAEMON_LEADERSHIP_H
 
 #include "controller/core/core.h"
 #include "controller/diagnosis/quorum.h"
 
-enum { LEADERSHIP_SETTLE_MS = 10000 };
+enum { LEADERSHIP_SETTLE_MS = 10000, LEADERSHIP_LOCKED_OUT_MS = 2000 };
 
 /* Starts as zeroes. */
 struct leadership {
@@ -27,9 +30,12 @@ struct leadership_input {
     const struct members *members;
     const struct core *const *cores;
     unsigned n_cores;
+    unsigned locked_out; /* A bit for each of the members. */
     bool has_requests; /* An operator waits for an answer. */
     uint64_t now_ms;
 };
+
+bool leadership_is_locked_out(const struct leadership_input *input);
 
 /* Call it at least once a second. Returns the id of the controller to hand leadership to now, or 0. */
 uint32_t leadership_decide(struct leadership *leadership, const struct leadership_input *input);

@@ -243,9 +243,21 @@ static const struct core *end_job(struct watch *watch, struct job *job, const st
     return is_void ? NULL : core;
 }
 
+static bool has_refusal(const struct problems *problems)
+{
+    bool has = false;
+    for (unsigned i = 0; i < problems->n; i++) {
+        has |= (problems->list[i].effects & EFFECT_NO_LOGIN) != 0 &&
+               strcmp(problems->list[i].code, REASON_LOGIN_REFUSED) == 0;
+    }
+    return has;
+}
+
 /* Takes over @problems. */
 static void keep_result(struct watch *watch, struct job *job, struct problems problems)
 {
+    /* Whether the others are refused too decides who leads. */
+    const bool asks = has_refusal(&problems) && !has_refusal(&job->problems);
     job->is_failing = job->is_watched = false;
     for (unsigned i = 0; i < problems.n; i++) {
         job->is_failing |= is_serious(&problems.list[i]);
@@ -257,7 +269,7 @@ static void keep_result(struct watch *watch, struct job *job, struct problems pr
     }
     free(job->problems.list);
     job->problems = problems;
-    tell_peers(watch, false);
+    tell_peers(watch, asks);
 }
 
 static void on_nodes_checked(void *data, const struct finding *findings, unsigned n)
@@ -484,6 +496,18 @@ const struct finding *monitor_find_problem(const struct monitor *monitor, const 
         }
     }
     return NULL;
+}
+
+bool monitor_is_locked_out(const struct monitor *monitor, uint32_t id)
+{
+    bool is = false;
+    for (const struct watch *watch = monitor->watches; watch != NULL; watch = watch->next) {
+        is |= id == monitor->options.membership->self_id && has_refusal(&watch->nodes.problems);
+        for (const struct report *it = watch->reports; it < watch->reports + RAFTLOG_MEMBERS_MAX; it++) {
+            is |= it->from_id == id && *it->problem.problem.message != '\0' && !it->problem.blocks;
+        }
+    }
+    return is;
 }
 
 /* NULL: it is not connected. */

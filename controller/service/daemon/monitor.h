@@ -40,6 +40,9 @@ void monitor_report(struct monitor *monitor, const struct core *core, struct rec
 const struct finding *monitor_find_problem(const struct monitor *monitor, const struct core *core,
                                            uint32_t node, unsigned effects);
 
+/* Did a server refuse the controller @id in its last check? For another controller, any failed login counts. */
+bool monitor_is_locked_out(const struct monitor *monitor, uint32_t id);
+
 /* Check the nodes and hooks of @cluster soon: an operator may just have fixed something. */
 void monitor_hurry(struct monitor *monitor, const char *cluster);
 

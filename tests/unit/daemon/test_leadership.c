@@ -126,6 +126,25 @@ static void test_nothing_moves_during_a_recovery_or_a_restart(void **state)
     expect_after_settling(DB2);
 }
 
+static void test_a_leader_that_is_locked_out_hands_on_at_any_time_to_one_that_is_not(void **state)
+{
+    (void)state;
+    elect(DB1);
+    input.locked_out = 7;
+    assert_int_equal(run(HOUR_MS), 0);
+    input.locked_out = 3;
+    input.has_requests = true;
+    core.record.restart.phase = RESTART_NONE + 1;
+    assert_int_equal(run(LEADERSHIP_LOCKED_OUT_MS + STEP_MS), WITNESS);
+
+    elect(WITNESS);
+    input.has_requests = false;
+    core.record.restart.phase = RESTART_NONE;
+    assert_int_equal(run(HOUR_MS), 0);
+    input.locked_out = 2;
+    expect_after_settling(DB1);
+}
+
 static void test_a_request_or_a_repair_delays_it(void **state)
 {
     (void)state;
@@ -192,6 +211,8 @@ int main(void)
         cmocka_unit_test_setup(test_without_sites_only_a_witness_hands_on, start),
         cmocka_unit_test_setup(test_any_controller_in_a_site_without_servers_hands_on, start),
         cmocka_unit_test_setup(test_nothing_moves_during_a_recovery_or_a_restart, start),
+        cmocka_unit_test_setup(test_a_leader_that_is_locked_out_hands_on_at_any_time_to_one_that_is_not,
+                               start),
         cmocka_unit_test_setup(test_a_request_or_a_repair_delays_it, start),
         cmocka_unit_test_setup(test_it_waits_until_commits_have_degraded, start),
         cmocka_unit_test_setup(test_a_node_that_stops_answering_starts_the_wait_again, start),
