@@ -36,7 +36,7 @@ enum agent_code {
  *                {"changes": [{"name": "work_mem", "from": "4MB", "to": "64MB", "restart": false}],
  *                 "hba": false, "ident": false, "restart": false, "running": true}
  *            "restart" at the top also counts what earlier versions have left waiting. From release 0.4.0 on it can have
- *            "warnings" and "lockout" (agent/configure/clients.h).
+ *            "warnings" and "lockout" (agent/configure/clients.h). With "only_adds" it refuses to remove anything.
  *   refresh  Returns once this host's PgBouncer has the primary's rules and limits, and with "renews" new server
  *            connections. Like `check`, it leaves the server alone. Release 0.3.0 refuses it as request_invalid.
  *   try      The same, then writes the files, reloads, and makes new logins. If one that worked before fails, it goes

@@ -11,6 +11,7 @@
 #include "agent/server/journal.h"
 #include "agent/worker/local.h"
 #include "base/block.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/declaration.h"
 #include "cluster/permission.h"
@@ -138,6 +139,47 @@ static void require_own_rules(struct job *job, const struct change *change)
     free(text);
 }
 
+static bool has_rule(const json_t *rules, const json_t *rule)
+{
+    bool has = false;
+    JSON_EACH (it, rules) {
+        has |= json_equal(it, rule);
+    }
+    return has;
+}
+
+/* After a re-adoption the controllers know nothing of what was declared, and their first change would erase it. */
+static void require_nothing_removed(struct job *job, const struct change *change)
+{
+    char lost[PHRASE_SIZE] = "", path[PATH_MAX];
+    const char *name;
+    json_t *value;
+    for (enum declared_file file = DECLARED_HBA; file < DECLARED_NR; file++) {
+        JSON_EACH (rule, json_object_get(change->present, declared_sections[file])) {
+            if (!has_rule(json_object_get(change->settings, declared_sections[file]), rule)) {
+                text_join(lost, sizeof lost, ", ", PHRASE("the rule \"%s\"", json_string_value(rule)));
+            }
+        }
+    }
+    json_object_foreach(json_object_get(change->present, "parameters"), name, value)
+    {
+        if (json_object_get(json_object_get(change->settings, "parameters"), name) == NULL) {
+            text_join(lost, sizeof lost, ", ", name);
+        }
+    }
+    if (*lost != '\0') {
+        job_refuse(
+            job,
+            PROBLEM(.code = SETTINGS_REJECTED,
+                    .message =
+                        "the change would erase settings that were declared before the cluster was adopted again",
+                    .detail = PHRASE("They are: %s.", lost),
+                    .hint = PHRASE(
+                        "Copy them from %s and pg_hba.conf into \"pgregent config edit\". To erase them, add --force to that command.",
+                        path_beside(change->paths.of[DECLARED_CONFIG], DECLARED_FILE, path))));
+    }
+}
+
 /* A value that the node has already is the choice of its own operator. */
 static void require_permitted(struct job *job, const struct change *change)
 {
@@ -237,6 +279,9 @@ static void check(struct job *job, const struct change *change)
     json_t *names = json_object(), *waiting = json_object();
     require_permitted(job, change);
     require_own_rules(job, change);
+    if (json_flag_at(job->arguments, "only_adds")) {
+        require_nothing_removed(job, change);
+    }
     effect_add_names(names, change->present, change->settings);
     (void)json_object_update(names, change->altered);
     effect_drop_unchanged(job, names, json_object_get(change->settings, "parameters"));

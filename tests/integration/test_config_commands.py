@@ -62,6 +62,17 @@ def test_settings_arrive_as_typed_and_survive_other_operators_and_a_readoption(l
     assert shown("lock_timeout") == {"0"}
     assert "hba" not in group.cli("config", "get")
 
+    # Without the saved specification, the first change must not erase the rest unnoticed.
+    group.cli("config", "set", "--hba", rule)
+    group.cli("forget", CLUSTER)
+    group.apply(*servers)
+    wait_for(group.is_whole, "all standbys stream", every=0.3)
+    refusal = group.cli("config", "set", "lock_timeout=1min", expect=3)
+    assert rule in refusal["detail"] and "work_mem" in refusal["detail"], refusal
+    assert shown("myapp.code") == {"010"}
+    group.cli("config", "set", "lock_timeout=1min", "--force")
+    assert shown("work_mem") == {"4MB"}
+
 
 @pytest.mark.on_request
 def test_init_imports_what_patroni_has_left_and_a_new_host_gets_it(lab: Lab) -> None:

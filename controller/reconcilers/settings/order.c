@@ -308,9 +308,12 @@ static void begin_check(struct settings_state *state, const struct core *core)
                              .hint = "Upgrade pgregent on its host and restart pgregent-agent."));
     } else {
         note_versions(order, said);
-        configure_prepare(&order->runner.job, json_pack("{s:s, s:I, s:o}", "action", "check", "version",
-                                                        (json_int_t)order->last + 1, "settings",
-                                                        declaration_for_node(order->declaration, name)));
+        const bool only_adds =
+            settings_declaration(settings_memo(state, core)) == NULL && !order->proposal.is_forced;
+        configure_prepare(&order->runner.job,
+                          json_pack("{s:s, s:I, s:o, s:b}", "action", "check", "version",
+                                    (json_int_t)order->last + 1, "settings",
+                                    declaration_for_node(order->declaration, name), "only_adds", only_adds));
         order->notes.has_probe = false;
         job_run(&order->runner.job, run_check_settings, order->node, CHECK_DEADLINE_MS, false);
     }
