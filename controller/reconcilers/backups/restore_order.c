@@ -73,7 +73,14 @@ static bool choose_node(struct backups *backups, const struct core *core)
         able &= json_flag_at(backups->words, "beside") || may_lead(core, i) ? able : ~NODE_BIT(i);
     }
     for (uint32_t i = 0; i < core->n_slots && is_new_kind(backups->words); i++) {
-        able &= can_follow(backups, core, i) ? able : ~NODE_BIT(i);
+        const char *node = backups_node_name(core, i);
+        if ((backups_find_agents(backups, core) & NODE_BIT(i)) != 0 && !can_follow(backups, core, i)) {
+            return runner_refuse(
+                &backups->order,
+                PROBLEM(.code = "agent_outdated", .subject = node,
+                        .message = PHRASE("the agent of %s is too old for --in-place and --staging", node),
+                        .hint = "Upgrade pgregent there, and restart pgregent-agent."));
+        }
     }
     /* The primary's data is the way back. */
     if (json_flag_at(backups->words, "in_place") && (able & ~NODE_BIT(core->record.primary)) != 0) {
@@ -93,7 +100,7 @@ static bool choose_node(struct backups *backups, const struct core *core)
                         PHRASE("%s can take the restore", named != NO_NODE ? "only another node" : "no node"),
                     .detail =
                         "It needs an agent that answers and, without --beside, a node that may be promoted. "
-                        "--in-place needs a standby, and like --staging an agent of release 0.5.0 or later.",
+                        "--in-place needs a standby.",
                     .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
     }
     const nodeset others = able & ~NODE_BIT(core->record.primary);
