@@ -135,6 +135,7 @@ def test_files_that_the_new_release_has_changed_are_not_used_again(lab):
 def test_without_a_way_back_it_goes_on(lab):
     site = prepare(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines
+    site.cli("controller transfer witness")  # It must not hand the leadership back in the middle of the upgrade.
     command = stop_at(site, db2, "pgregent-agent", "link")
     db1.run(f"touch $(find {db1.data}/base -type f -links 2 -size +0 | head -1)")
     kill(db2, "pgregent-agent", WORKER)

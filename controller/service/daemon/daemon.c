@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/watchdog.h"
 #include "controller/act/steps/preparation.h"
+#include "controller/reconcilers/runner/conflicts.h"
 #include "controller/service/daemon/everywhere.h"
 #include "controller/service/daemon/formats.h"
 #include "controller/service/daemon/descriptors.h"
@@ -431,13 +432,18 @@ static void place_leadership(struct daemon *daemon)
         placements_find(&daemon->placements, &members.list[i], &members.placements[i]);
         locked_out |= monitor_is_locked_out(daemon->monitor, members.list[i].id) ? 1U << i : 0;
     }
+    const struct reconciler_host host = reconciler_host_of(&daemon->api_parts, daemon->loop);
+    bool has_requests = daemon->requests.waiters != NULL || daemon->preflights.running != NULL;
+    for (unsigned i = 0; i < daemon->clusters.n_cores; i++) {
+        struct kept_problem why; /* A new leader would undo the upgrade. */
+        has_requests |= conflicts_find(&host, daemon->clusters.cores[i], INTENT_DISTURB_UPGRADE, &why);
+    }
     const struct leadership_input input = {.raft = &status,
                                            .members = &members,
                                            .cores = (const struct core *const *)daemon->clusters.cores,
                                            .n_cores = daemon->clusters.n_cores,
                                            .locked_out = locked_out,
-                                           .has_requests = daemon->requests.waiters != NULL ||
-                                                           daemon->preflights.running != NULL,
+                                           .has_requests = has_requests,
                                            .now_ms = now_ms};
     uint32_t heir_id = leadership_decide(&daemon->leadership, &input);
     if (heir_id != 0) {
