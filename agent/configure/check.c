@@ -140,6 +140,7 @@ void verb_check(struct job *job)
     }
     job_require(job, access(config->state_dir, W_OK) == 0, "write to", config->state_dir);
     unit_check_permission(job);
+    unit_check_drop_in(job);
     if (config->n_command > 0 && *config->command[0] == '/' && access(config->command[0], X_OK) != 0) {
         job_warn(job, PROBLEM(.code = "program_missing",
                               .message =

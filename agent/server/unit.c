@@ -150,6 +150,23 @@ static bool manage(struct job *job, struct program *program)
     return status == 0;
 }
 
+void unit_check_drop_in(struct job *job)
+{
+    struct program program = {.arguments =
+                                  SYSTEMCTL("show", "--property", "ExecStartPre", job->config->service)};
+    if (*job->config->service != '\0' && path_exists("/etc/pgregent/setup.json") &&
+        program_run(job, &program) == 0 && strstr(program.output, "--before-start") == NULL) {
+        job_warn(
+            job,
+            PROBLEM(.code = "unit_outdated",
+                    .message = TEXT(
+                        "the unit %s was set up by an earlier release, so a start from older files could lose commits",
+                        job->config->service),
+                    .hint =
+                        "On that host, repeat \"pgregent init\" or \"pgregent join\" without arguments."));
+    }
+}
+
 /* Of the verbs that need the permission, this one leaves the server alone. */
 void unit_check_permission(struct job *job)
 {

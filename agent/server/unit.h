@@ -7,6 +7,9 @@
 /* Refuses a unit that is known to run another server. True: it is known to run this one. */
 bool unit_verify(struct job *job);
 
+/* Warns if `init` or `join` has not been repeated since an upgrade. */
+void unit_check_drop_in(struct job *job);
+
 /* Fails the job if polkit would refuse to start or stop the unit. */
 void unit_check_permission(struct job *job);
 

@@ -3,8 +3,8 @@ import re
 
 import pytest
 
-from lab.backups import BackedUp, now
-from lab.guides import blocks, check_output, outputs
+from lab.backups import REFUSED, BackedUp, now
+from lab.guides import adapt, blocks, check_output, outputs
 from lab.waits import wait_for
 
 pytestmark = [pytest.mark.on_request, pytest.mark.needs("release-0.4.0"), pytest.mark.timeout(900)]
@@ -35,7 +35,7 @@ def test_it_fails_over_while_releases_are_mixed_and_is_restored_to_before_the_up
     # First a primary of the old release is lost, and then one of the new.
     for machine, victim in (db2, db1), (db3, db3), (db1, None):
         machine.replace_package()
-        machine.run(upgrade, typed="y\n")
+        machine.run(upgrade if victim else adapt(upgrade, {" pgregent-agent": ""}), typed="y\n")
         site.wait_healthy(can_fail_over=True)
         if victim:
             assert f" {PREVIOUS} " in machine.run(list_controllers)
@@ -45,10 +45,18 @@ def test_it_fails_over_while_releases_are_mixed_and_is_restored_to_before_the_up
     assert f" {PREVIOUS} " not in db1.run(list_controllers)
     assert [recovery["kind"] for recovery in site.history()].count("failover") == 2
 
+    # The steps that an operator can forget are named.
+    site.wait_status(lambda status: "agent of db1 still runs" in str(status["problems"]), "the old agent is named")
+    assert "agent of db1 is too old" in site.cli(f"restore --to {before} --in-place --yes", expect=REFUSED)
+    db1.run("systemctl restart pgregent-agent")
+    site.wait_status(lambda status: "agent_outdated" not in str(status["problems"]), "all agents are new")
+    assert "set up by an earlier release" in site.cli("check")
+
     init, join = blocks(PAGE, "3. Update the hosts' configuration")
     for machine, command in (db1, init), (db2, join), (db3, join):
         machine.run(command, typed="y\n")
-    assert "pgregent_nocancel is off" in db1.run(*blocks(PAGE, "4. Check the cluster"))
+    checked = db1.run(*blocks(PAGE, "4. Check the cluster"))
+    assert "pgregent_nocancel is off" in checked and "earlier release" not in checked
     site.cli("config set pgregent_nocancel.enabled=on")
     for client in clients:
         client.wait_write()

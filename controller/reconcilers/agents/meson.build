@@ -4,5 +4,6 @@ orders_dep = declare_dependency(link_with: orders, dependencies: [agent_messages
 
 agents_needs = [admission_dep, hooks_dep, orders_dep, reconcile_dep]
 agents = static_library('agents', 'discarded.c', 'expiry.c', 'handover.c', 'reconciler.c', 'report.c', 'status.c',
-  'takeover.c', 'vip.c', dependencies: agents_needs)
+  'takeover.c', 'vip.c', c_args: '-DPGREGENT_VERSION="@0@"'.format(meson.project_version()),
+  dependencies: agents_needs)
 agents_dep = declare_dependency(link_with: agents, dependencies: agents_needs)

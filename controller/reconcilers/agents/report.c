@@ -1,4 +1,5 @@
 /* What the agents add to a cluster's status and metrics. */
+#define _GNU_SOURCE /* strverscmp() */
 #include <string.h>
 
 #include "base/container.h"
@@ -327,6 +328,23 @@ bool watch_find_lockout(const struct watch *watch, const struct core *core, stru
     return true;
 }
 
+/* The format shows that no controller is of 0.4.0 any more. Until then, old agents are to be expected. */
+static void report_old_release(const struct contact *contact, const struct core *core,
+                               struct reconciler_report *report)
+{
+    const char *version = contact->status.version;
+    if (core->format >= 5 && *version != '\0' && strverscmp(version, PGREGENT_VERSION) < 0) {
+        problem_list_add(
+            report->problems, REPORT_WARNING, contact->name,
+            PROBLEM(.code = "agent_outdated", .subject = contact->name,
+                    .message = PHRASE("the agent of %s still runs release %s", contact->name, version),
+                    .detail = "The controllers run " PGREGENT_VERSION
+                              ". What is new in that release does not work on this node.",
+                    .hint =
+                        "Upgrade pgregent on its host, and run \"systemctl restart pgregent-agent\" there."));
+    }
+}
+
 void watch_report(struct watch *watch, const struct core *core, struct reconciler_report *report)
 {
     struct kept_problem lockout;
@@ -356,6 +374,7 @@ void watch_report(struct watch *watch, const struct core *core, struct reconcile
             report_disk(contact, report);
             report_pooler(contact, report);
             report_barrier(contact, report);
+            report_old_release(contact, core, report);
         }
         report_suspects(contact, report);
         expiry_report(contact, report);
