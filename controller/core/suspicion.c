@@ -315,13 +315,18 @@ static bool replace_dead_primary(struct core *core, struct commands *out)
  * @ret_able: how many of them commits may wait for. */
 static nodeset find_lonely(const struct core *core, nodeset standbys, uint64_t wait_ms, unsigned *ret_able)
 {
+    const struct seen *primary = view_latest(core, core->record.primary);
+    const bool holds_slots =
+        primary != NULL && primary->observation.holds_slots && !MUTANT("r18-held-is-lonely");
     nodeset lonely = 0;
     *ret_able = 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
         /* Before it was pointed at this primary it could not hear from it. */
         uint64_t followed_ms = core->tasks[COMMAND_FOLLOW][i].ended_ms;
+        /* The primary itself may keep it out, until a FOLLOW has awaited the comparison of their WAL (R18). */
+        const bool may_be_held = holds_slots && followed_ms < core->gone_since_ms[i];
         const struct observation *seen =
-            (standbys & NODE_BIT(i)) != 0 ? view_after(core, i, followed_ms + TICK_MS) : NULL;
+            (standbys & NODE_BIT(i)) != 0 && !may_be_held ? view_after(core, i, followed_ms + TICK_MS) : NULL;
         if (seen != NULL && !seen->receiver_streaming && core->gone_since_ms[i] != 0 &&
             core->now_ms - core->gone_since_ms[i] >= wait_ms + cooldown_extra_ms(core) &&
             !outcome_blames_primary(core, core->gone_since_ms[i])) {
