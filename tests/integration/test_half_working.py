@@ -146,7 +146,8 @@ def test_a_controller_with_a_wrong_password_does_not_stay_the_leader(lab):
     wait_status(db1, "controller db2 cannot manage")
 
     def lead():
-        wait_for(lambda: db2.status()["leader"] == "db2" or not db2.run("pgregent controller transfer db2", expect=None),
+        wait_for(lambda: db2.status()["leader"] == "db2"
+                 or not db2.run("pgregent controller transfer db2", expect=None),
                  "db2 leads")
 
     lead()

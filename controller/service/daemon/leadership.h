@@ -31,7 +31,7 @@ struct leadership_input {
     const struct core *const *cores;
     unsigned n_cores;
     unsigned locked_out; /* A bit for each of the members. */
-    bool has_requests; /* An operator waits for an answer. */
+    bool has_requests;   /* An operator waits for an answer, or for a major upgrade. */
     uint64_t now_ms;
 };
 
