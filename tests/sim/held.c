@@ -60,9 +60,11 @@ bool held_compare(struct world *world, unsigned at, unsigned answering)
     }
     for (unsigned i = 0; i < world->options.servers; i++) {
         found[i] = (answering & NODE_BIT(i)) != 0 ? compare(world, at, i) : WAL_NOT_COMPARED;
-        /* The leader drops the slot of a node that has left. */
-        server->holds[i] =
-            world->truth.adopted && *world->truth.nodes[i].spec.name == 0 ? SLOT_MISSING : server->holds[i];
+        /* The leader drops the slot of a node that has left. In PostgreSQL no stream outlives its slot. */
+        const bool is_connected = world->servers[i].receiver != 0 && world->servers[i].receives_from == at;
+        if (world->truth.adopted && *world->truth.nodes[i].spec.name == 0 && !is_connected) {
+            server->holds[i] = SLOT_MISSING;
+        }
     }
     (void)memcpy(before, server->holds, sizeof before);
     held_slots_decide(server->holds, found, world->options.servers);
