@@ -68,8 +68,7 @@ def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(lab):
         site.wait_healthy()
         assert [pids(each)[0] for each in site.machines] == running
         if machine is db3:  # The leader has no password of the probe role, and two poolers refuse its own.
-            if db1.status()["leader"] != db2.name:
-                db1.run("pgregent controller transfer db2")
+            db2.lead()
             wait_problem(db1, "pooler db3 cannot be tested")
             site.make_primary(db1)
             site.make_primary(db3)

@@ -144,8 +144,7 @@ def test_the_leader_between_two_steps_and_the_agent(site, step):
     leader.run(f"systemctl restart {CONTROLLER}")
     site.arm(leader, CONTROLLER, None)
     target, last = pass_moments(site)
-    wait_for(lambda: site.leader() is leader or not site.cli(f"controller transfer {leader.name}"),
-             f"{leader.name} leads", every=0.2)
+    leader.lead()
     begin(site, f"--to {target} --node {node.name} --yes")
     site.wait_stopped(leader, step)
     kill(leader, CONTROLLER)

@@ -104,7 +104,7 @@ def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(site):
 def test_clients_leave_a_former_primary_that_loses_packets_and_the_leaders_word(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
-    db1.run("pgregent controller transfer db3")
+    db3.lead()
     client = site.client()
     with site.losing_packets(db1), lab.wires.dropping('iifname "db3" oifname "db1" tcp dport 7433'):
         client.wait_write(other_than=db1.address)
@@ -144,15 +144,9 @@ def test_a_controller_with_a_wrong_password_does_not_stay_the_leader(lab):
     client = site.client()
     db2.run("sed -i -E '/^#/d; s/:pgregent:.*/:pgregent:wrong/' /etc/pgregent/pgpass")
     wait_status(db1, "controller db2 cannot manage")
-
-    def lead():
-        wait_for(lambda: db2.status()["leader"] == "db2"
-                 or not db2.run("pgregent controller transfer db2", expect=None),
-                 "db2 leads")
-
-    lead()
+    db2.lead()
     wait_status(db1, r"can fail over now: yes.*leader db[13]")
-    lead()
+    db2.lead()
     with site.without_power(db1):
         client.wait_write(other_than=db1.address)
         assert db2.status()["leader"] == "db3"

@@ -48,7 +48,7 @@ def test_each_fault_is_named_by_its_cause(lab):
 def test_a_dry_run_warns_of_a_full_disk(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines
-    db1.run("pgregent controller transfer db1", expect=None)  # Refused if it leads already.
+    db1.lead()
     db2.run("fallocate -l 900K /var/spare")
     with site.full_disk(db2):
         db2.run("rm /var/spare")  # With no block left, its settings cannot be changed, which refuses the switchover.
@@ -60,7 +60,7 @@ def test_a_dry_run_warns_of_a_full_disk(lab):
 def test_a_host_that_is_down_shows_no_progress(lab):
     site = Installation(lab)
     db1, _, db3 = site.machines
-    db1.run("pgregent controller transfer db1", expect=None)  # Refused if it leads already.
+    db1.lead()
     db1.sql("CREATE TABLE bulk AS SELECT generate_series(1, 3000000)")
     db1.run("pgregent node reclone db3 --yes")
     wait_for(lambda: find_node(db1, db3).get("progress"), "the clone runs", 60, every=0.1)
@@ -96,7 +96,7 @@ def test_programs_that_are_stopped_or_hang_come_back_and_paused_ones_go_on(lab):
 def test_a_standby_that_returns_for_a_moment_stalls_commits_only_for_degrade_after(lab):
     site = Installation(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines
-    db1.run("pgregent controller transfer db1", expect=None)  # Refused if it leads already.
+    db1.lead()
     site.client(direct=True)
 
     def is_synchronous():

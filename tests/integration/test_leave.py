@@ -120,8 +120,7 @@ def test_ordinary_work_is_the_same_before_init_after_it_and_after_leave(lab):
     writer.wait_write()
     leave_and_return(client, machines)
     db3.run("pgregent leave --yes")
-    if db1.status()["leader"] != db2.name:  # The leader of two has to hand over before it can go.
-        db1.run("pgregent controller transfer db2")
+    db2.lead()  # The leader of two has to hand over before it can go.
     db2.run("pgregent leave --yes")
     assert "db1 has left" in leave_in_pieces(db1, ["pooler", "objects"])
     verdict = check(writer.stop(), db1)

@@ -39,9 +39,8 @@ def stop_at(site, machine, unit, point, options=f"--to {NEWEST}"):
     machine.run(f"systemctl restart {unit}")
     site.arm(machine, unit, None)
     site.wait_healthy(can_fail_over=True)
-    if unit == "pgregentd" and site.leader() is not machine:
-        site.cli(f"controller transfer {machine.name}")
-        site.wait_status(lambda status: status["leader"] == machine.name, f"{machine.name} leads")
+    if unit == "pgregentd":
+        machine.lead()
     site.wait_status(lambda status: all(node["agent"]["reachable"] for node in status["nodes"]), "the agents answer")
     command = site.others(machine)[0].start(f"pgregent upgrade {options}")
     site.wait_stopped(machine, point)
@@ -135,7 +134,7 @@ def test_files_that_the_new_release_has_changed_are_not_used_again(lab):
 def test_without_a_way_back_it_goes_on(lab):
     site = prepare(lab, hosts={"db1": "", "db2": "", "witness": "--witness"})
     db1, db2 = site.machines
-    site.cli("controller transfer witness")  # It must not hand the leadership back in the middle of the upgrade.
+    site.witnesses[0].lead()  # It must not hand the leadership back in the middle of the upgrade.
     command = stop_at(site, db2, "pgregent-agent", "link")
     db1.run(f"touch $(find {db1.data}/base -type f -links 2 -size +0 | head -1)")
     kill(db2, "pgregent-agent", WORKER)

@@ -147,8 +147,7 @@ def test_an_ordinary_role_stops_no_failover_rejoin_or_switchover(lab):
     pools.run_each(db1, f"CREATE ROLE rogue LOGIN PASSWORD '{PASSWORD}'", "CREATE DATABASE rogue OWNER rogue")
     db1.sql("SET ROLE rogue; CREATE TABLE contested (); CREATE TABLE dropped ()", "rogue")
     site.wait_caught_up()
-    db1.run("pgregent controller transfer db1", expect=None)
-    wait_for(lambda: "leader db1" in db1.run("pgregent status"), "db1 leads", every=0.5)
+    db1.lead()
     client = site.client(first=db2)
     with Rogue(site) as rogue:
         primary = fail_over(site, rogue)

@@ -64,7 +64,7 @@ def test_a_primary_that_was_backed_up_first_acknowledges_nothing_and_is_replaced
     db1, _, db3 = site.machines
     directory = back_up(site, site.machines)
     for machine in site.machines:
-        machine.run(f"pgregent controller transfer {machine.name}", expect=None)
+        machine.lead()
     last_term = db1.status()["term"]
     for machine in site.machines:
         machine.restore(directory)

@@ -196,8 +196,7 @@ def test_rules_for_a_role_wait_for_the_upgrade(lab):
     db1.run("systemctl restart pgregentd")
     db2.run("systemctl restart pgregentd pgregent-agent")
     site.wait_healthy()
-    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["leader"] == "db1"
-             or not db1.run("pgregent controller transfer db1"), "db1 leads", every=0.2)
+    db1.lead()
     assert "not every controller" in db1.run(REJECT_REPORT, expect=3)
     db3.run("systemctl restart pgregentd")
     wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 5, "the group has format 5")

@@ -271,8 +271,7 @@ def lead_with(site, failpoint):
     shutil.copy(BUILD / "controller/pgregentd", machine.path("/usr/sbin/pgregentd"))  # The package's has no failpoints.
     machine.run(f"systemctl reset-failed pgregentd; systemctl set-environment PGREGENT_FAILPOINT={failpoint}:crash; "
                 "systemctl restart pgregentd; systemctl unset-environment PGREGENT_FAILPOINT")
-    transfer = f"pgregent controller transfer {machine.name}"
-    wait_for(lambda: find_leader(machine) == machine.name or machine.run(transfer) or True, "it leads", every=0.5)
+    machine.lead()
     return machine
 
 

@@ -164,8 +164,7 @@ def test_healthy_cluster_has_no_warning_whoever_leads(lab, shape):
     site = Installation(lab, hosts=SHAPES[shape])
     db1 = site.machines[0]
     for controller in db1.status()["controllers"]:
-        if db1.status()["leader"] != controller["name"]:
-            db1.run(f"pgregent controller transfer {controller['name']}")
+        next(each for each in site.machines + site.witnesses if each.name == controller["name"]).lead()
         assert wait_clean(db1)["warnings"] == []
         assert " 0 warnings" in db1.run("pgregent check")
 

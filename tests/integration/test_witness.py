@@ -45,8 +45,7 @@ def read_password(machine: Machine) -> str:
 
 
 def run_as_leader(witness: Machine, command: str) -> str:
-    witness.run("pgregent controller transfer witness", expect=None)  # Refused if it leads already.
-    assert witness.status()["leader"] == "witness"
+    witness.lead()
     return witness.run(command)
 
 

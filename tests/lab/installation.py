@@ -296,8 +296,7 @@ class Installation:
         """Its controller leads, and is killed as soon as the primary begins to shut down."""
         pid_file = (primary := self.wait_healthy()).path(f"{primary.data}/postmaster.pid")
         running = pid_file.read_text()
-        wait_for(lambda: json.loads(machine.run("pgregent controller list --output json"))["leader"] == machine.name
-                 or not machine.run(f"pgregent controller transfer {machine.name}"), f"{machine.name} leads", every=0.2)
+        machine.lead()
 
         def read(path):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):

@@ -140,6 +140,11 @@ class Queries:
         answer = json.loads(self.run("pgregent status main --output json"))
         return answer[0] if isinstance(answer, list) else answer
 
+    def lead(self):
+        """Makes its controller the leader. A transfer is refused if that leads already, or has yet to catch up."""
+        wait_for(lambda: json.loads(self.run("pgregent controller list --output json"))["leader"] == self.name
+                 or not self.run(f"pgregent controller transfer {self.name}"), f"{self.name} leads", every=0.2)
+
 
 class Machine(Queries):
     """@version of PostgreSQL: by default the lab's. @package: another one than that of the code under test.

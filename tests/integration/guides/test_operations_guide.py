@@ -34,11 +34,6 @@ def as_if(primary, output):
     return swapped if primary.name == "db3" else output
 
 
-def lead(machine):
-    wait_for(lambda: machine.status()["leader"] == machine.name
-             or not machine.run(f"pgregent controller transfer {machine.name}"), f"{machine.name} leads", every=0.3)
-
-
 def crash_for_good(site, machine):
     """PostgreSQL refuses to start until the permissions are restored."""
     machine.run(f"chmod 777 {machine.data}")
@@ -78,7 +73,7 @@ def lose_the_host_of_the_primary(site, client):
     db1, db2, db3 = site.machines
     _status, further = blocks("operations.md", "Find the cause")
     healthy, failover = outputs("../README.md", "pgregent")
-    lead(db2)
+    db2.lead()
     site.wait_healthy(can_fail_over=True)
     check_output(healthy, wait_status(db2))
     with site.without_power(db1):
@@ -143,7 +138,7 @@ def force_a_failover(site, client):
     db1, db2, db3 = site.machines
     force, history = blocks("operations.md", "Force a failover")
     question, report = outputs(PAGE, "Force a failover")
-    lead(db3)
+    db3.lead()
     site.lab.cut(db1.host, db2.host)
     lost = client.wait_write(db1.address)
     crash_for_good(site, db3)
