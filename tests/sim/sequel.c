@@ -16,14 +16,15 @@ enum {
 };
 
 /* A standby that a failover could do without, as `status` has it: "yes, unless the primary fails together with pg2 or pg3", or
- * "with pg2+pg3". NOBODY: there is none. */
+ * "with pg2+pg3". NOBODY: there is none. A repaired standby is none until the leader has seen it stream, because only then
+ * does the leader decide whether to put it into the list. */
 static unsigned find_spare(const struct world *world)
 {
     char why[TEXT_SIZE];
     bool is_ready = core_failover_ready(&world->controllers[world->raft.leader].core, why, sizeof why);
     for (unsigned n = 0; is_ready && world_can_lose(world, 2) && n < world->options.servers; n++) {
         unsigned i = (n + world->truth.epoch) % world->options.servers;
-        if (i != world->truth.primary &&
+        if (i != world->truth.primary && world->truth.nodes[i].duty_why[0] == '\0' &&
             (strchr(why, '+') != NULL || strstr(why, world->truth.nodes[i].spec.name) == NULL)) {
             return i;
         }
