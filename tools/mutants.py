@@ -248,6 +248,8 @@ MUTANTS = [
     Mutant("a3-open-session-suffices", "without a leader, nobody tests the logins of a standby", simulator=True),
     Mutant("a3-minority-stays-open", "the PgBouncer of a host that is cut off stays open", simulator=True),
     Mutant("a3-any-route", "a PgBouncer that leads to the wrong server stays open", simulator=True),
+    Mutant("a3-old-primary-may-succeed", "a PgBouncer that leads to the old primary of a switchover opens when that starts",
+           simulator=True, kept=True),
     Mutant("a3-unreachable-ignored", "a PgBouncer that cannot reach a working primary stays open", simulator=True),
     Mutant("a4-any-writable-server", "/primary passes on any server that is not in recovery", simulator=True),
     Mutant("a5-nobody-claims", "the primary leaves the virtual address to a stand-in", simulator=True),

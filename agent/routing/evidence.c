@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/mutant.h"
 #include "base/text.h"
 
 bool routing_is_deaf(struct routing *routing, uint64_t now_ms)
@@ -133,6 +134,7 @@ void routing_hear_peer(struct routing *routing, const char *name, const struct p
     peer->is_writable = report->is_writable;
     peer->is_promoted = report->is_promoted;
     peer->is_primary = report->is_primary;
+    peer->lacks_standbys = report->lacks_standbys;
     peer->vip = report->vip;
     peer->member = report->member;
     bool is_known = strcmp(name, routing->primary) == 0 && peer->epoch == routing->primary_epoch;
@@ -153,6 +155,11 @@ void routing_hear_peer(struct routing *routing, const char *name, const struct p
 static bool is_writable(const struct sample *local)
 {
     return sample_is_promoted(local) && !local->is_unlisted;
+}
+
+static bool lacks_standbys(const struct sample *local)
+{
+    return is_writable(local) && local->n_heard_sync < local->acks;
 }
 
 static uint64_t most(uint64_t a, uint64_t b)
@@ -202,6 +209,7 @@ void routing_describe(const struct routing *routing, struct peer_report *ret_rep
                                        .is_promoted = sample_is_promoted(local),
                                        .is_writable = is_writable(local),
                                        .is_primary = routing_is_primary(routing, now_ms),
+                                       .lacks_standbys = lacks_standbys(local),
                                        .lsn = local->lsn,
                                        .n_standbys = is_writable(local) ? local->n_standbys : 0};
     for (unsigned i = 0; i < ret_report->n_standbys; i++) {
@@ -291,14 +299,15 @@ bool routing_may_be_successor(const struct routing *routing, struct target targe
     if (routing_is_primary(routing, now_ms) && routing->local.epoch > epoch) {
         epoch = routing->local.epoch;
     }
-    if (peer != NULL) {
-        return routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted && peer->epoch >= epoch;
-    }
-    /* A switchover stamps the old primary too. Unlike a standby that an operator has promoted, it waits for its standbys. */
     const struct sample *local = &routing->local;
-    const bool is_predecessor = routing->is_settled && local->epoch == routing->primary_epoch &&
-                                !local->is_unlisted && local->n_heard_sync < local->acks;
-    return sample_is_promoted(local) && local->epoch >= epoch && !is_predecessor;
+    const uint32_t its_epoch = peer != NULL ? peer->epoch : local->epoch;
+    const bool is_promoted = peer != NULL ? routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted
+                                          : sample_is_promoted(local);
+    /* A switchover stamps the old primary too. Unlike a standby that an operator has promoted, it waits for its standbys. */
+    const bool waits =
+        peer != NULL ? peer->lacks_standbys && !MUTANT("a3-old-primary-may-succeed") : lacks_standbys(local);
+    const bool is_predecessor = routing->is_settled && its_epoch == routing->primary_epoch && waits;
+    return is_promoted && its_epoch >= epoch && !is_predecessor;
 }
 
 bool routing_is_misrouted(const struct routing *routing, const char *route, uint64_t now_ms)

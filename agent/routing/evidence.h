@@ -62,9 +62,10 @@ struct peer {
     char server[PEER_ADDRESS_SIZE]; /* "HOST PORT" of its PostgreSQL; empty if the leader has not told. */
     uint64_t heard_ms;              /* 0: never */
     uint32_t epoch;
-    bool is_promoted; /* An unfenced server that is not in recovery. */
-    bool is_writable; /* That, and pgregent made it so. */
-    bool is_primary;  /* By its own routing_is_primary(). */
+    bool is_promoted;    /* An unfenced server that is not in recovery. */
+    bool is_writable;    /* That, and pgregent made it so. */
+    bool is_primary;     /* By its own routing_is_primary(). */
+    bool lacks_standbys; /* Its commits wait for more standbys than it hears. */
     struct member member;
     struct vip_standing vip;
 };

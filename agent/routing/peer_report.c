@@ -35,6 +35,7 @@ static const struct field report_fields[] = {
     FIELD_BOOL(struct peer_report, is_promoted, .key = "promoted"),
     FIELD_BOOL(struct peer_report, is_writable, .key = "writable"),
     FIELD_BOOL(struct peer_report, is_primary, .key = "primary"),
+    FIELD_BOOL(struct peer_report, lacks_standbys),
     FIELD_U64(struct peer_report, lsn),
     FIELD_STRUCT(struct peer_report, member, member_schema),
     FIELD_STRUCT(struct peer_report, vip, vip_schema),

@@ -36,9 +36,10 @@ struct vip_standing {
 struct peer_report {
     bool is_report; /* And not a refusal. */
     uint32_t epoch;
-    bool is_promoted; /* An unfenced server that is not in recovery. */
-    bool is_writable; /* That, and pgregent made it so. */
-    bool is_primary;  /* By its own routing_is_primary(). */
+    bool is_promoted;    /* An unfenced server that is not in recovery. */
+    bool is_writable;    /* That, and pgregent made it so. */
+    bool is_primary;     /* By its own routing_is_primary(). */
+    bool lacks_standbys; /* Its commits wait for more standbys than it hears. */
     uint64_t lsn;
     unsigned n_standbys;
     struct reported_standby {
