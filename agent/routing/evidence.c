@@ -233,6 +233,15 @@ static bool is_superseded(const struct routing *routing, uint64_t now_ms)
                : routing->primary_epoch > epoch || (routing->primary_epoch == epoch && routing->is_settled);
 }
 
+/* A switchover stamps the old primary too. Unlike a standby that an operator has promoted, it waits for its standbys. */
+static bool is_predecessor(const struct routing *routing, const struct peer *peer)
+{
+    const uint32_t epoch = peer != NULL ? peer->epoch : routing->local.epoch;
+    const bool waits = peer != NULL ? peer->lacks_standbys && !MUTANT("a3-old-primary-may-succeed")
+                                    : lacks_standbys(&routing->local);
+    return routing->is_settled && epoch == routing->primary_epoch && waits;
+}
+
 static unsigned count_synchronous(const struct sample *local)
 {
     unsigned n = 0;
@@ -259,8 +268,9 @@ bool routing_is_primary(const struct routing *routing, uint64_t now_ms)
     }
     bool do_all_agree = routing->n_peers > 0;
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
-        if (peer->epoch > local->epoch ||
-            (peer->epoch == local->epoch && peer->is_writable && routing_is_fresh(peer->heard_ms, now_ms))) {
+        const bool is_rival =
+            peer->is_writable && routing_is_fresh(peer->heard_ms, now_ms) && !is_predecessor(routing, peer);
+        if (peer->epoch > local->epoch || (peer->epoch == local->epoch && is_rival)) {
             return false; /* A failover has begun. */
         }
         do_all_agree &= routing_is_fresh(peer->heard_ms, now_ms) && peer->epoch != 0;
@@ -299,15 +309,10 @@ bool routing_may_be_successor(const struct routing *routing, struct target targe
     if (routing_is_primary(routing, now_ms) && routing->local.epoch > epoch) {
         epoch = routing->local.epoch;
     }
-    const struct sample *local = &routing->local;
-    const uint32_t its_epoch = peer != NULL ? peer->epoch : local->epoch;
-    const bool is_promoted = peer != NULL ? routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted
-                                          : sample_is_promoted(local);
-    /* A switchover stamps the old primary too. Unlike a standby that an operator has promoted, it waits for its standbys. */
-    const bool waits =
-        peer != NULL ? peer->lacks_standbys && !MUTANT("a3-old-primary-may-succeed") : lacks_standbys(local);
-    const bool is_predecessor = routing->is_settled && its_epoch == routing->primary_epoch && waits;
-    return is_promoted && its_epoch >= epoch && !is_predecessor;
+    const bool is_promoted =
+        peer != NULL ? routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted && peer->epoch >= epoch
+                     : sample_is_promoted(&routing->local) && routing->local.epoch >= epoch;
+    return is_promoted && !is_predecessor(routing, peer);
 }
 
 bool routing_is_misrouted(const struct routing *routing, const char *route, uint64_t now_ms)
