@@ -340,7 +340,7 @@ static bool is_cloning_given_up(const struct world *world)
 }
 
 /* Somebody did what controllers must not answer for: changed servers, forced a failover, wanted no acknowledgements,
- * upgraded them after a candidate was chosen and before it was settled, or let a cluster go and left an old stamp in it.
+ * upgraded them between a freeze and the settling of a candidate, or let a cluster go and left an old stamp in it.
  * That a server is gone for good is no such thing (L2). */
 static bool needs_people(const struct world *world)
 {

@@ -123,6 +123,16 @@ static bool is_conversion(const struct record *record, const struct entry *entry
     return entry->kind == ENTRY_NONE && entry->version == record->version && record->adopted;
 }
 
+/* A freeze or a choice, which may rest on a stamp that is not trusted after a conversion. */
+static bool has_evidence(const struct record *record)
+{
+    bool has = record->recovery.rule_number != 0;
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        has |= record->nodes[i].frozen_epoch > record->committed_epoch;
+    }
+    return has;
+}
+
 static bool apply_entry(struct record *record, const struct entry *entry)
 {
     if (!is_conversion(record, entry)) {
@@ -176,8 +186,7 @@ static void commit_next(struct world *world)
     uint64_t version = world->truth.version;
     bool took_effect = apply_entry(&world->truth, entry);
     if (took_effect && entry->kind == ENTRY_NONE) {
-        world->was_converted_unsettled =
-            record_is_unsettled(&world->truth) && world->truth.recovery.rule_number != 0;
+        world->was_converted_unsettled = record_is_unsettled(&world->truth) && has_evidence(&world->truth);
     }
     if (took_effect && entry->version != version) {
         check_failed(world, "R1: what was decided on version %llu of the record takes effect on %llu",

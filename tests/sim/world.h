@@ -418,7 +418,7 @@ struct world {
     bool was_free;                  /* The policy was acks: 0 once. */
     bool was_deceived;              /* Somebody acknowledged what no standby holds. */
     bool was_converted;             /* The record, as in an upgrade. */
-    bool was_converted_unsettled;   /* That was between a choice and the end of its recovery. */
+    bool was_converted_unsettled;   /* That was between a freeze and the end of its recovery. */
     uint64_t
         settled_rule_number; /* With which the settled primary was chosen: format 1 has that on record. */
     uint64_t lenient_rule_number; /* The last one given out while the policy allowed local standbys. */
