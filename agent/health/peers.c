@@ -166,8 +166,10 @@ void peers_tell(const struct peer_report *report)
 
 bool peers_lose_packets(void)
 {
-    /* If half of the packets are lost, each report is sent again once on average, and the sum settles at 8. */
-    static const double kept = 7.0 / 8, limit = 2.5;
+    /* If half of the packets are lost, each report is sent again once on average, and the sum settles at 8. It sinks
+     * while a connection is broken or backs off, so the fault ends only well below the sum at which it began. */
+    static const double kept = 7.0 / 8, begins = 2.5, ends = 0.75;
+    static bool does;
     least_loss *= kept;
     for (struct listener *listener = listeners; listener != NULL; listener = listener->next) {
         const uint32_t n = tls_stream_retransmissions(listener->stream);
@@ -176,5 +178,6 @@ bool peers_lose_packets(void)
         listener->n_retransmissions = n;
         least_loss = listener == listeners || listener->loss < least_loss ? listener->loss : least_loss;
     }
-    return least_loss >= limit;
+    does = least_loss >= (does ? ends : begins);
+    return does;
 }

@@ -52,13 +52,17 @@ static bool serves_no_commit(const struct routing *routing, struct target target
                               !was_promoted_by_hand(routing, target, now_ms));
 }
 
-/* The leader knows whether other hosts do better. But its word may not get through a network that fails. */
+/* The leader knows whether other hosts do better. But its word may not get through a network that fails, and it judges a
+ * host by logins to its server, which is down during a repair. */
 static bool is_to_be_avoided(const struct routing *routing, struct target target, uint64_t now_ms)
 {
     if (routing->loses_packets && !routing_is_fresh(routing->leader_ms, now_ms)) {
         return target.peer != NULL || serves_no_commit(routing, target, false, now_ms);
     }
-    return routing->is_avoided && target.peer != NULL && now_ms - routing->leader_ms < AVOIDED_MS;
+    const bool is_lossy_unseen = routing->loses_packets && !routing->local.is_running &&
+                                 routing->controller_ms != 0 && routing->is_primary_up;
+    return target.peer != NULL &&
+           (is_lossy_unseen || (routing->is_avoided && now_ms - routing->leader_ms < AVOIDED_MS));
 }
 
 /* If the primary is down for everybody, no other pooler is better, and this one still serves reads. */

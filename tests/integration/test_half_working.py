@@ -101,6 +101,18 @@ def test_clients_leave_the_pooler_of_a_standby_that_loses_packets(site):
 
 
 @pytest.mark.on_request
+def test_a_host_that_loses_packets_closes_its_pooler_while_its_server_is_down(lab):
+    """The leader hears the agent, but has no login by which to judge the network."""
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    db1.lead()
+    with site.stopped(db2), lab.wires.dropping('iifname "db2" tcp sport 7433 numgen random mod 100 < 40'):
+        wait_pooler_closed(db2)
+        assert "the network of this host loses" in db2.run("journalctl -u pgregent-agent")
+    assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
+
+
+@pytest.mark.on_request
 def test_clients_leave_a_former_primary_that_loses_packets_and_the_leaders_word(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines

@@ -116,6 +116,17 @@ static void test_a_host_that_loses_packets_needs_no_leader_to_close(void **state
     assert_int_equal(after(100), PORT_OPEN);
 }
 
+static void test_a_host_that_loses_packets_stays_closed_while_its_server_is_repaired(void **state)
+{
+    (void)state;
+    routing.local.is_running = false;
+    assert_int_equal(after(5000), PORT_OPEN);
+    routing.loses_packets = true;
+    assert_int_equal(after(1300), PORT_CUT_OFF);
+    routing.loses_packets = false;
+    assert_int_equal(after(100), PORT_OPEN);
+}
+
 static void test_a_primary_that_loses_packets_stays_open_while_it_commits(void **state)
 {
     (void)state;
@@ -551,6 +562,8 @@ int main(void)
         cmocka_unit_test_setup(test_a_full_standby_refuses_only_while_another_host_does_better, as_standby),
         cmocka_unit_test_setup(test_a_full_standby_opens_when_it_is_promoted, as_standby),
         cmocka_unit_test_setup(test_a_host_that_loses_packets_needs_no_leader_to_close, as_primary),
+        cmocka_unit_test_setup(test_a_host_that_loses_packets_stays_closed_while_its_server_is_repaired,
+                               as_standby),
         cmocka_unit_test_setup(test_a_primary_that_loses_packets_stays_open_while_it_commits, as_primary),
         cmocka_unit_test_setup(test_a_pooler_that_holds_no_client_waits_only_for_the_hook_to_start,
                                as_primary),
