@@ -13,6 +13,8 @@ cc = meson.get_compiler('c')
 add_project_arguments(cc.get_supported_arguments([
   '-Wconversion', '-Wsign-conversion', '-Wshadow', '-Wstrict-prototypes', '-Wmissing-prototypes',
   '-Wformat=2', '-Wundef', '-Wcast-qual', '-Wswitch-enum', '-Wvla', '-Wwrite-strings',
+  # Errors from GCC 14 on, so an older compiler must not let them pass.
+  '-Werror=implicit', '-Werror=incompatible-pointer-types', '-Werror=int-conversion',
   '-fstack-protector-strong', '-fstack-clash-protection',
 ]), language: 'c')
 add_project_link_arguments(cc.get_supported_link_arguments(['-Wl,-z,relro', '-Wl,-z,now']), language: 'c')

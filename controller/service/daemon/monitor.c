@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/json_stream.h"
 #include "base/log.h"
 #include "base/memory.h"
 #include "base/problem_json.h"
