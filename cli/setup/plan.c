@@ -77,9 +77,8 @@ int plan_run(struct setup *setup, const struct step *const *steps, const int *en
 {
     int rv = setup_save(setup, err), shown = 0;
     for (size_t i = 0; i < n && rv == ERR_OK; i++) {
-        if (ends[i] > shown) {
-            plan_show_progress(setup, (size_t)ends[i]);
-            shown = ends[i];
+        while (shown < ends[i]) {
+            plan_show_progress(setup, (size_t)++shown);
         }
         rv = ends[i] < 0 ? ERR_OK : setup_run_step(setup, steps[i], err);
     }
