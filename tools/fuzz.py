@@ -25,7 +25,7 @@ TURN_SECONDS = 300  # For one target at a time, so that a campaign that is ended
 HANGS_SECONDS = 300  # By the clock: a busy machine has let one input wait for two minutes.
 # Functions far inside each decoder. Inputs that have ceased to fit are all refused at its door, and no search shows anything.
 TARGETS = {
-    "agent": "http_request_feed routing_hear_peer routing_hear_controller unit_find_directory backup_label_parse "
+    "agent": "http_request_feed routing_hear_peer routing_hear_leader unit_find_directory backup_label_parse "
              "user_list_merge database_list_merge",
     "answers": "conninfo_lost has_another_history run_open_archive run_set_free run_tell_apart walsenders_agree count_holders "
                "run_admit run_examine_candidate is_another_source plain_list_format refuse_loser refuse_other_promotion",
