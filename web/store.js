@@ -2,7 +2,8 @@
 import { ApiError, clusterPath, followEvents, get } from "./api.js";
 
 const POLL_MS = 1000;
-const STALE_AFTER_MS = 4000;
+// It spans two refreshes and a poll. While a host is silent, each refresh waits 1.5 s for its measurements.
+const STALE_AFTER_MS = 6000;
 
 export const store = {
   /** @type {Caller | null} */
