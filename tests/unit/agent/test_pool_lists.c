@@ -236,10 +236,12 @@ static void test_the_files_wait_for_the_hook(void **state)
     assert_true(tree_remove(config.run_dir));
 }
 
-/* Until then an update does not rely on the times of the files. */
+/* Until then an update does not rely on the times of the files, which can be a tick ahead of time(). */
 static void await_next_second(void)
 {
-    for (const time_t now = time(NULL); time(NULL) == now;) {
+    struct timespec now;
+    assert_int_equal(clock_gettime(CLOCK_REALTIME, &now), 0);
+    while (time(NULL) <= now.tv_sec) {
         uv_sleep(10);
     }
 }
