@@ -1,6 +1,8 @@
 /* Detaching a standby, and attaching it again. */
 #include "tests/sim/steps/steps.h"
 
+#include <string.h>
+
 static bool is_idle(const struct server *server)
 {
     return server->replayed == postgres_whole(&server->disk, server->disk.len);
