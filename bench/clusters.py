@@ -106,7 +106,7 @@ def print_results(results: dict[int, list[Run]]) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev bench clusters", description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("--clusters", type=int, default=32, choices=range(1, 33), metavar="1…32")
+    parser.add_argument("--clusters", type=int, default=16, choices=range(1, 33), metavar="1…32")
     parser.add_argument("--runs", type=count_of, default=10)
     parser.add_argument("--repair", action="store_true", help="then the host returns, and all its servers are rewound")
     options = parser.parse_args()
