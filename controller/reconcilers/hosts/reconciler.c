@@ -116,8 +116,9 @@ static json_t *collect_node(struct watch *watch, const struct core *core, uint32
                            watch->host->agent_backup(watch->host->data, core, node) == NULL;
     visit->unheard_ms = is_silent && is_up && visit->unheard_ms != 0 ? visit->unheard_ms : core->now_ms;
     visit->at_ms = is_up ? visit->at_ms : 0;
-    if (status.verdict == VERDICT_DOWN || (is_new && told->digest == 0)) {
-        *ret_surveyed = is_up ? 0 : *ret_surveyed;
+    const bool is_unread = is_new && told->digest == 0;
+    *ret_surveyed = is_up && (is_pending || is_unread) ? 0 : *ret_surveyed;
+    if (status.verdict == VERDICT_DOWN || is_unread) {
         if (is_pending || node == core->record.primary) { /* Its failover must not queue up behind a memo. */
             return NULL;
         }
@@ -248,15 +249,17 @@ static bool bars_switchover(void *self, const struct core *core, uint32_t candid
     if (*fitness->fault == '\0' && !fitness->is_pending) {
         return false;
     }
-    problem_keep(
-        ret_why,
-        PROBLEM(.code = "host_unfit", .subject = name,
-                .message = fitness->is_pending ? PHRASE("the host of %s has yet to be compared", name)
+    const bool is_pending = fitness->is_pending;
+    const char *advice =
+        is_pending ? "Try again in a few seconds. To switch over without the comparison"
+                   : "See \"pgregent status\". To switch over all the same, as the upgrade of an operating "
+                     "system needs";
+    problem_keep(ret_why,
+                 PROBLEM(.code = "host_unfit", .subject = name,
+                         .message = is_pending ? PHRASE("the host of %s has yet to be compared", name)
                                                : fitness->fault,
-                .hint =
-                    PHRASE("See \"pgregent status\". To switch over all the same, as the upgrade of an "
-                           "operating system needs, run \"pgregent switchover %s --to %s --skip-hook host\".",
-                           core->cluster, name)));
+                         .hint = PHRASE("%s, run \"pgregent switchover %s --to %s --skip-hook host\".",
+                                        advice, core->cluster, name)));
     return true;
 }
 

@@ -17,3 +17,5 @@ test('reconcilers', executable('test_reconcilers', 'test_reconcilers.c', depende
 test('leadership', executable('test_leadership', 'test_leadership.c', dependencies: [daemon_dep, cmocka]), suite: 'unit')
 test('placements', executable('test_placements', 'test_placements.c', dependencies: [daemon_dep, cmocka],
   link_args: '-Wl,--wrap=peers_send,--wrap=raftlog_members,--wrap=raftlog_submit'), suite: 'unit')
+test('hosts_reconciler', executable('test_hosts_reconciler', 'test_hosts_reconciler.c', dependencies: [daemon_dep, cmocka],
+  link_args: '-Wl,--wrap=core_node_status'), suite: 'unit')
