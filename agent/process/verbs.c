@@ -62,6 +62,7 @@ static void verb_start(struct job *job)
     if (!json_is_true(json_object_get(job->arguments, "rolls_back"))) {
         planned_stop_forget(job->config); /* An operator asks for it. */
     }
+    job->is_urgent = !path_exists(TEXT("%s/standby.signal", job->data));
     server_start(job);
     clone_remove_leftovers(job);
 }
