@@ -113,6 +113,7 @@ def test_each_volume_can_be_lost(compose):
     db1.run("pgregent pause --reason test")
     replace_volume(db2)
     wait_until_waiting(db2, "may need the data of the former db2")
+    wait_for(lambda: db1.status()["leader"] in ("db1", "db3"), "a leader, if db2 was the last one", every=0.2)
     db1.run("pgregent resume")
     compose.wait_healthy()
 
