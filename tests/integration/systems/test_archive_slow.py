@@ -153,7 +153,8 @@ def test_a_command_that_hangs_is_killed_and_its_file_is_reported(lab, servers):
     hang.touch()
     name = site.write()
     wait_for(lambda: (site.archive / name).stat().st_size == 4 << 20, "the command hangs")
-    wait_for(lambda: any(os.readlink(f"/proc/{pid}/exe").endswith("/sleep") for pid in pg1.pids()), "it sleeps")
+    wait_for(lambda: any(os.readlink(f"/proc/{pid}/exe").endswith("/sleep") for pid in pg1.pids()), "it sleeps",
+             tolerates=(FileNotFoundError, ProcessLookupError))
     hang.unlink()
     site.group.cli("restart", CLUSTER, "--node", "pg1")
     gap = site.wait_archived()
