@@ -411,6 +411,16 @@ void tls_stream_settle(struct tls_stream *stream)
     (void)uv_timer_stop(&stream->deadline);
 }
 
+void tls_stream_drain(struct tls_stream *stream)
+{
+    uv_os_fd_t fd;
+    if (uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
+        (void)shutdown(fd, SHUT_WR);
+        stream->until_ms = 0;
+        (void)uv_timer_start(&stream->deadline, on_deadline, stream->silence_ms, 0);
+    }
+}
+
 /* A peer that vanished is noticed by what it does not acknowledge, and an idle one by keepalives. */
 static void begin(struct tls_stream *stream)
 {

@@ -123,6 +123,10 @@ bool tls_stream_speaks(const struct tls_stream *stream, const char *protocol);
 void tls_stream_write(struct tls_stream *stream, const void *bytes, size_t length);
 size_t tls_stream_queued(const struct tls_stream *stream);
 
+/* For an opened stream on which only the peer writes. The peer sees the end at once, and what it has written until then
+ * is still received. The stream closes when the peer closes it, or after the time of silence in its options. */
+void tls_stream_drain(struct tls_stream *stream);
+
 /* `closed` follows from the loop, with @why where it is the first reason. */
 void tls_stream_close(struct tls_stream *stream, const struct error *why);
 

@@ -448,10 +448,16 @@ static void close_an_outdated(struct links *links)
     while (link != NULL && (!link->outdated || link->stream.closing)) {
         link = link->next;
     }
-    if (link != NULL) {
-        refuse(link, "the certificates have changed");
-        retry_later(links);
+    if (link == NULL) {
+        return;
     }
+    link->outdated = false;
+    if (link->ready && !link->dialled) {
+        tls_stream_drain(&link->stream); /* A forwarded command or its answer may be under way. */
+    } else {
+        refuse(link, "the certificates have changed");
+    }
+    retry_later(links);
 }
 
 static void on_retry(uv_timer_t *timer)

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -473,6 +474,38 @@ static void test_new_certificates_count_for_open_connections_too(void **state)
     assert_int_equal(world_value(world_ask(leader, "state"), "term"), term);
 }
 
+static void test_a_connection_that_is_replaced_delivers_what_was_under_way(void **state)
+{
+    struct world *world = *state;
+    struct error err;
+    char ours[128], former[128], bytes[512];
+    world_open(world, 3);
+    struct world_node *leader = world_leader(world);
+    (void)snprintf(ours, sizeof ours, "%s/pki", world->path);
+    (void)snprintf(former, sizeof former, "%s/former", world->path);
+    assert_int_equal(rename(ours, former), 0);
+    SSL *ssl = intrude(
+        leader, &(struct stranger){former, "c5", "pgregent-rpc",
+                                   .hello = "{\"version\":1,\"group_index\":1,\"member\":"
+                                            "{\"id\":77777,\"name\":\"c5\",\"peer\":\"127.0.0.1:1\"}}"});
+    struct pollfd end = {.fd = SSL_get_fd(ssl)};
+    assert_true(SSL_read(ssl, bytes, sizeof bytes) > 0);
+    assert_int_equal(certificates_make_ca(ours, WORLD_GROUP, &err), ERR_OK);
+    assert_int_equal(certificates_init(ours, "c1=127.0.0.1,c2=127.0.0.1,c3=127.0.0.1", &err), ERR_OK);
+    assert_answer(world_ask(leader, "reload"), "OK");
+    assert_int_equal(recv(end.fd, bytes, sizeof bytes, 0), 0);
+
+    /* A peer that ignores the end is reset soon. */
+    const uint64_t until_us = world_now_us() + WORLD_WAIT_MS * UINT64_C(1000);
+    do {
+        assert_true(world_now_us() < until_us);
+        write_frame(ssl, "late", 4);
+    } while (poll(&end, 1, 100) == 0);
+    assert_true(world_value(world_ask(leader, "state"), "messages") > 0);
+    (void)close(end.fd);
+    SSL_free(ssl);
+}
+
 static int set_up(void **state)
 {
     static struct world world;
@@ -507,6 +540,7 @@ int main(void)
         TEST(test_messages_reach_the_others),
         TEST(test_strangers_cost_one_connection_and_nothing_else),
         TEST(test_new_certificates_count_for_open_connections_too),
+        TEST(test_a_connection_that_is_replaced_delivers_what_was_under_way),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
