@@ -74,6 +74,9 @@ def test_page_and_metrics_follow_the_backups(lab):
 
     repository.damage(next(name for name in repository.files("backup/") if "/bundle/" in name))
     db1.run("pgregent backup prove", expect=1)
+    assert "no, there is no usable backup" in db1.run("pgregent status")
+    browser.wait_text("#backups", "there is no usable backup")
+    db1.run("pgregent backup now")
     assert "but the last test restore failed" in db1.run("pgregent status")
     assert "Proven at" not in browser.wait_text("#backups", "the last test restore failed")
     prometheus.wait_result('ALERTS{alertname="PgregentBackupUnproven", cluster="main"}')
