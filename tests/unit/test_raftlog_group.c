@@ -447,24 +447,32 @@ static void test_strangers_cost_one_connection_and_nothing_else(void **state)
     }
 }
 
+/* Connects as a controller, and then makes a new CA, which the nodes have yet to load. */
+static SSL *connect_before_renewal(const struct world *world, const struct world_node *node, const char *protocol)
+{
+    struct error err;
+    char ours[128], former[128], answer[512];
+    (void)snprintf(ours, sizeof ours, "%s/pki", world->path);
+    (void)snprintf(former, sizeof former, "%s/former", world->path);
+    assert_int_equal(rename(ours, former), 0);
+    SSL *ssl = intrude(
+        node, &(struct stranger){former, "c5", protocol,
+                                 .hello = "{\"version\":1,\"group_index\":1,\"member\":"
+                                          "{\"id\":77777,\"name\":\"c5\",\"peer\":\"127.0.0.1:1\"}}"});
+    assert_true(SSL_read(ssl, answer, sizeof answer) > 0);
+    assert_int_equal(certificates_make_ca(ours, WORLD_GROUP, &err), ERR_OK);
+    assert_int_equal(certificates_init(ours, "c1=127.0.0.1,c2=127.0.0.1,c3=127.0.0.1", &err), ERR_OK);
+    return ssl;
+}
+
 /* After a theft there is a new CA; until then the thief was one of us. */
 static void test_new_certificates_count_for_open_connections_too(void **state)
 {
     struct world *world = *state;
-    struct error err;
-    char ours[128], theirs[128];
     world_open(world, 3);
     struct world_node *leader = world_leader(world);
     uint64_t term = world_value(world_ask(leader, "state"), "term");
-    (void)snprintf(ours, sizeof ours, "%s/pki", world->path);
-    (void)snprintf(theirs, sizeof theirs, "%s/stolen", world->path);
-    assert_int_equal(rename(ours, theirs), 0);
-    SSL *thief = intrude(
-        leader, &(struct stranger){theirs, "c5", "pgregent-raft",
-                                   .hello = "{\"version\":1,\"group_index\":1,\"member\":"
-                                            "{\"id\":77777,\"name\":\"c5\",\"peer\":\"127.0.0.1:1\"}}"});
-    assert_int_equal(certificates_make_ca(ours, WORLD_GROUP, &err), ERR_OK);
-    assert_int_equal(certificates_init(ours, "c1=127.0.0.1,c2=127.0.0.1,c3=127.0.0.1", &err), ERR_OK);
+    SSL *thief = connect_before_renewal(world, leader, "pgregent-raft");
     for (unsigned i = 0; i < 3; i++) {
         assert_answer(world_ask(&world->nodes[i], "reload"), "OK");
     }
@@ -477,21 +485,11 @@ static void test_new_certificates_count_for_open_connections_too(void **state)
 static void test_a_connection_that_is_replaced_delivers_what_was_under_way(void **state)
 {
     struct world *world = *state;
-    struct error err;
-    char ours[128], former[128], bytes[512];
+    char bytes[512];
     world_open(world, 3);
     struct world_node *leader = world_leader(world);
-    (void)snprintf(ours, sizeof ours, "%s/pki", world->path);
-    (void)snprintf(former, sizeof former, "%s/former", world->path);
-    assert_int_equal(rename(ours, former), 0);
-    SSL *ssl = intrude(
-        leader, &(struct stranger){former, "c5", "pgregent-rpc",
-                                   .hello = "{\"version\":1,\"group_index\":1,\"member\":"
-                                            "{\"id\":77777,\"name\":\"c5\",\"peer\":\"127.0.0.1:1\"}}"});
+    SSL *ssl = connect_before_renewal(world, leader, "pgregent-rpc");
     struct pollfd end = {.fd = SSL_get_fd(ssl)};
-    assert_true(SSL_read(ssl, bytes, sizeof bytes) > 0);
-    assert_int_equal(certificates_make_ca(ours, WORLD_GROUP, &err), ERR_OK);
-    assert_int_equal(certificates_init(ours, "c1=127.0.0.1,c2=127.0.0.1,c3=127.0.0.1", &err), ERR_OK);
     assert_answer(world_ask(leader, "reload"), "OK");
     assert_int_equal(recv(end.fd, bytes, sizeof bytes, 0), 0);
 
