@@ -102,8 +102,12 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
     for machine in site.machines:  # The hosts share that directory, so each gets a copy.
         machine.run(f"cp -a {shared} /var/lib/shared; mount --bind /var/lib/shared {shared};"
                     f" echo 'big large' >{shared}/tsearch_data/words.syn")
-    db1.sql("""CREATE EXTENSION pg_trgm; CREATE EXTENSION citext;
-               CREATE COLLATION german (provider = icu, locale = 'de');
+    # Some builds have no ICU, and some have their own time zones.
+    has_icu = db1.value("SELECT count(*) FROM pg_collation WHERE collprovider = 'i'")
+    zones = db2.run(f"ls -d {shared}/timezone 2>/dev/null || echo /usr/share/zoneinfo").strip()
+    locale = "provider = icu, locale = 'de'" if int(has_icu) else "locale = 'en_US.utf8'"
+    db1.sql(f"""CREATE EXTENSION pg_trgm; CREATE EXTENSION citext;
+               CREATE COLLATION german ({locale});
                CREATE COLLATION english (locale = 'en_US.utf8');
                CREATE TABLE words (a text COLLATE english, b text, c text COLLATE "POSIX" UNIQUE);
                CREATE INDEX ON words (b COLLATE german);
@@ -128,8 +132,7 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
              "dictionary_differs", "wrong answers", True),
             ((f"sed -i.old \"s/^default_version.*/default_version = '9'/\" {control}", f"mv {control}.old {control}"),
              "extension_differs", "citext", False),
-            (move("/usr/share/zoneinfo/Asia"),
-             "time_zone_differs", "Asia/Tokyo", True)):
+            (move(f"{zones}/Asia"), "time_zone_differs", "Asia/Tokyo", True)):
         db2.run(spoil)
         wait_for_problem(db1, "db2", code, text, timeout=10)
         assert is_readable(db1, "db2") != is_unfit, text
