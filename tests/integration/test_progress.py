@@ -27,7 +27,8 @@ def fixture_make():
 
 def make_dirty(server, kind="", pages=PAGES):
     """Only the shutdown checkpoint writes the pages of an UNLOGGED table."""
-    server.configure(bgwriter_lru_maxpages=0)  # It would take pages off the slowed checkpointer when autovacuum runs.
+    server.sql("ALTER SYSTEM SET bgwriter_lru_maxpages = 0")  # It would write many of them when autovacuum runs.
+    server.sql("SELECT pg_reload_conf()")
     server.sql("CHECKPOINT")
     server.sql(f"CREATE {kind} TABLE dirty (filler text) WITH (fillfactor = 10);"
                "ALTER TABLE dirty ALTER filler SET STORAGE plain;"
