@@ -249,8 +249,7 @@ static uint64_t mark_packages(void)
 {
     return mark_files(ARGUMENTS(host.libraries, TEXT("%s/plugins", host.libraries),
                                 TEXT("%s/extension", host.shared), TEXT("%s/tsearch_data", host.shared),
-                                TEXT("%s/timezone", host.shared), "/usr/lib/locale", "/usr/share/zoneinfo",
-                                "/etc/ld.so.cache"));
+                                "/usr/lib/locale", "/usr/share/zoneinfo", "/etc/ld.so.cache"));
 }
 
 /* A server that refuses new files at a reload goes on with the old ones, and only its next start fails. */

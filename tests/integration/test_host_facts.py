@@ -1,4 +1,5 @@
 """Standbys whose hosts lack what the data needs."""
+import re
 import threading
 
 import psycopg2
@@ -102,10 +103,10 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
     for machine in site.machines:  # The hosts share that directory, so each gets a copy.
         machine.run(f"cp -a {shared} /var/lib/shared; mount --bind /var/lib/shared {shared};"
                     f" echo 'big large' >{shared}/tsearch_data/words.syn")
-    # Some builds have no ICU, and some have their own time zones.
-    has_icu = db1.value("SELECT count(*) FROM pg_collation WHERE collprovider = 'i'")
-    zones = db2.run(f"ls -d {shared}/timezone 2>/dev/null || echo /usr/share/zoneinfo").strip()
-    locale = "provider = icu, locale = 'de'" if int(has_icu) else "locale = 'en_US.utf8'"
+    options = db1.value("SELECT setting FROM pg_config WHERE name = 'CONFIGURE'")  # conda-forge's differ from Debian's.
+    zones = re.search(r"--with-system-tzdata=([^']+)", options)[1]
+    has_icu = int(db1.value("SELECT count(*) FROM pg_collation WHERE collname = 'de-x-icu'"))
+    locale = "provider = icu, locale = 'de'" if has_icu else "locale = 'en_US.utf8'"
     db1.sql(f"""CREATE EXTENSION pg_trgm; CREATE EXTENSION citext;
                CREATE COLLATION german ({locale});
                CREATE COLLATION english (locale = 'en_US.utf8');
@@ -121,6 +122,9 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
     def move(path):
         return f"mv {path} {path}.away", f"mv {path}.away {path}"
 
+    hide_zone, show_zone = move(f"{zones}/Asia")
+    if zones != "/usr/share/zoneinfo":  # The agent watches only that directory.
+        hide_zone += "; pgregent check || true"
     control, words = f"{shared}/extension/citext.control", f"{shared}/tsearch_data/words.syn"
     for (spoil, fix), code, text, is_unfit in (
             (move(f"{libraries}/pg_trgm.so"), "library_missing", "pg_trgm (database app)", True),
@@ -132,7 +136,7 @@ def test_each_kind_of_need_is_found_in_any_database(lab):
              "dictionary_differs", "wrong answers", True),
             ((f"sed -i.old \"s/^default_version.*/default_version = '9'/\" {control}", f"mv {control}.old {control}"),
              "extension_differs", "citext", False),
-            (move(f"{zones}/Asia"), "time_zone_differs", "Asia/Tokyo", True)):
+            ((hide_zone, show_zone), "time_zone_differs", "Asia/Tokyo", True)):
         db2.run(spoil)
         wait_for_problem(db1, "db2", code, text, timeout=10)
         assert is_readable(db1, "db2") != is_unfit, text
