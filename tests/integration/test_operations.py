@@ -145,7 +145,7 @@ def test_check_finds_what_only_another_controller_sees(group):
         controller.start()
 
     def problems(exit_code):
-        of_the_lab = ("this minor release", "max_prepared_transactions is above 0")
+        of_the_lab = ("this minor release", "max_prepared_transactions is above 0", "pgregent_nocancel is off")
         findings = group.cli("check", CLUSTER, expect=exit_code)["findings"]
         return {finding["what"] for finding in findings
                 if finding["level"] != "ok" and not any(words in finding["what"] for words in of_the_lab)}
