@@ -100,7 +100,10 @@ def with_setting(server, line):
 
 
 def test_a_healthy_cluster_has_nothing_to_report(site):
-    wait_for(lambda: site.dry_run()["problems"] == [], "no problems", every=0.2)
+    # The last PostgreSQL 13 in Debian's main archive has a defect of which the dry run is right to warn.
+    allowed = {"minor_release_outdated"} if postgres.version() == "13" else set()
+    wait_for(lambda: {problem["reason_code"] for problem in site.dry_run()["problems"]} <= allowed, "no problems",
+             every=0.2)
 
 
 def test_a_primary_that_would_not_start_again(site):
