@@ -84,8 +84,8 @@ def _(world):
         return 0
 
     try:
-        for client in clients:
-            client.wait_write(timeout=20)
+        wait_or_put_off(lambda: all(any(each.kind == "ok" for each in client.operations()) for client in clients),
+                        "every client writes", 20)
         with contextlib.contextmanager(cut)(world, server.host, [other.host for other in world.servers if other is not server]):
             server.crash()
             server.start(wait=False)
