@@ -14,4 +14,10 @@ static inline uint64_t switchover_time_to_promote_ms(uint64_t deadline_ms)
                                                      : deadline_ms / 2;
 }
 
+/* An agent ends a shutdown checkpoint that is not done by then. */
+static inline uint64_t switchover_cut_ms(uint64_t deadline_ms)
+{
+    return switchover_time_to_promote_ms(deadline_ms) * 2 / 3;
+}
+
 #endif

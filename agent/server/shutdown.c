@@ -394,7 +394,7 @@ static bool send_last_wal(struct job *job, uint64_t budget_ms, int signal)
 static uint64_t find_cut_ms(const struct job *job, uint64_t budget_ms, uint64_t used_ms,
                             bool may_lose_commits)
 {
-    const uint64_t cut_ms = switchover_time_to_promote_ms(budget_ms) * 2 / 3;
+    const uint64_t cut_ms = switchover_cut_ms(budget_ms);
     used_ms += json_count_at(job->arguments, "switchover_used_ms");
     if (!job_reports_progress(job)) {
         return least(budget_ms, job_remaining_ms(job)) / 2;

@@ -4,6 +4,7 @@
 #include "cluster/skip_list.h"
 #include "cluster/switchover.h"
 #include "controller/core/recovery.h"
+#include "controller/core/status.h"
 
 /* Rows 310 – 314: a planned move stops the writes first, and can be rolled back until the promotion. */
 
@@ -11,6 +12,16 @@
 static bool is_for_stop(const struct core *core)
 {
     return skip_list_has(core->record.recovery.skip_hooks, SKIP_OPEN_TRANSACTIONS);
+}
+
+/* Such a shutdown ends with an immediate one. A rollback would wait for crash recovery, and not fit its share of the time. */
+static bool is_shutdown_slow(const struct core *core, uint64_t deadline_ms)
+{
+    const uint32_t old = core->record.recovery.old_primary;
+    const struct task *halt = &core->tasks[COMMAND_HALT][old];
+    return halt->state == TASK_DONE
+               ? halt->ended_ms >= core->epoch_since_ms + switchover_cut_ms(deadline_ms)
+               : view_verdict(core, old) == VERDICT_DOWN && !core_host_is_silent(core, old);
 }
 
 static uint64_t time_to_promote_ms(const struct core *core)
@@ -21,7 +32,7 @@ static uint64_t time_to_promote_ms(const struct core *core)
     if (is_for_stop(core)) {
         return settings->pause_deadline_ms + deadline_ms;
     }
-    return switchover_time_to_promote_ms(deadline_ms);
+    return is_shutdown_slow(core, deadline_ms) ? deadline_ms : switchover_time_to_promote_ms(deadline_ms);
 }
 
 /* No rule depends on the pause: clients that are not held lose their connections. */

@@ -180,6 +180,38 @@ static void test_rollback_gives_its_reason(void **state)
     assert_non_null(strstr(w->told, "switchover rolled back: pg1 is the primary"));
 }
 
+static void test_row_310_keeps_no_time_for_a_rollback_after_a_slow_shutdown(void **state)
+{
+    (void)state;
+    const struct {
+        uint64_t stopped_ms; /* 0: never. */
+        bool is_alive, is_off;
+        uint64_t rollback_ms;
+    } cases[] = {{1000, .rollback_ms = 6000},
+                 {5000, .rollback_ms = 10000},
+                 {0, .rollback_ms = 10000},
+                 {0, .is_alive = true, .rollback_ms = 6000},
+                 {0, .is_off = true, .rollback_ms = 6000}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct world *w = new_world();
+        w->stuck = COMMAND_HALT;
+        ask(w, REQUEST_SWITCHOVER, "", false);
+        pass(w, 500);
+        const uint64_t begun_ms = w->core.epoch_since_ms;
+        w->servers[PG1].alive = cases[i].is_alive;
+        w->servers[PG1].is_off = cases[i].is_off;
+        if (cases[i].stopped_ms != 0) {
+            pass(w, begun_ms + cases[i].stopped_ms - w->now_ms);
+            w->stuck = COMMAND_INSTALL;
+            feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_HALT].id});
+        }
+        pass(w, begun_ms + cases[i].rollback_ms - 500 - w->now_ms);
+        assert_null(strstr(w->told, "the switchover deadline passed"));
+        pass(w, 1000);
+        assert_non_null(strstr(w->told, "the switchover deadline passed"));
+    }
+}
+
 static void test_dry_run_meets_the_refusals_of_the_real_switchover(void **state)
 {
     (void)state;
@@ -368,6 +400,7 @@ int main(void)
         cmocka_unit_test(test_row_330_a_switchover_waits_for_its_goal_even_after_a_failure),
         cmocka_unit_test(test_row_380_begins_no_switch_hooks_while_those_of_the_move_before_still_run),
         cmocka_unit_test(test_rollback_gives_its_reason),
+        cmocka_unit_test(test_row_310_keeps_no_time_for_a_rollback_after_a_slow_shutdown),
         cmocka_unit_test(test_a_skipped_checkpoint_is_recorded_for_one_switchover),
         cmocka_unit_test(test_no_checkpoint_is_skipped_if_crash_recovery_would_be_in_the_way),
         cmocka_unit_test(test_the_checkpoint_is_made_after_all_if_a_standby_leaves_meanwhile),
