@@ -11,6 +11,7 @@ behind. A checkpoint takes STEP_S, a start replays for about as long, and retent
 import collections
 import contextlib
 import dataclasses
+import re
 import subprocess
 import time
 
@@ -21,7 +22,7 @@ from lab.load import Load
 from lab.machines import MachineWithDisk
 from lab.observer import Observer
 from lab.outages import EVENTS, Event, Outcome, endure
-from lab.waits import NotYet, wait_for
+from lab.waits import CommandFailed, NotYet, wait_for
 
 MB = 1 << 20
 STEP_S = 20
@@ -57,7 +58,22 @@ def take_standby_away(site, machine):
         time.sleep(ABSENCE_S)
 
 
+def switch_over_when_allowed(site, machine):
+    """A burst can leave more to replay than a switchover may wait for. The operator then waits, as the hint says."""
+    def ask_for_it():
+        try:
+            site.switch_over(machine)
+        except CommandFailed as refusal:
+            if re.search(r"exit code 3\n.*the switchover needs \w+, but it needs about \d+ s to replay", str(refusal)):
+                raise NotYet(refusal) from refusal
+            raise
+        return True
+
+    wait_for(ask_for_it, "the switchover is accepted", 2 * BURST_EVERY_S, every=1)
+
+
 HEAVY_EVENTS = EVENTS | {event.name: event for event in (
+    dataclasses.replace(EVENTS["switchover"], happen=switch_over_when_allowed),
     Event("absence", "A standby is away for longer than WAL is retained", 5, take_standby_away),
     Event("short-cut", "The host is cut off for three seconds", 15, cut_briefly),
 )}
