@@ -32,6 +32,8 @@ BURST, BURST_EVERY_S = 30 * MB, 15
 BACKLOG_S = 3  # An event begins when both standbys have at least so much to replay.
 ABSENCE_S = 3 * STEP_S  # A checkpoint keeps the WAL since it began, whatever the retention.
 PATIENCE_S = 400
+REFUSALS = 3  # Of one switchover.
+TOO_FAR_BEHIND = re.compile(r"exit code 3\n.*the switchover needs \w+, but it needs about \d+ s to replay", re.DOTALL)
 SETTINGS = "max_wal_size=128MB min_wal_size=32MB wal_keep_size=16MB max_slot_wal_keep_size=32MB"
 
 # A row for each page, so that few updates leave a checkpoint much to write. Most of the WAL is in messages, which cost
@@ -58,22 +60,25 @@ def take_standby_away(site, machine):
         time.sleep(ABSENCE_S)
 
 
-def switch_over_when_allowed(site, machine):
+def despite_bursts(event):
     """A burst can leave more to replay than a switchover may wait for. The operator then waits, as the hint says."""
-    def ask_for_it():
-        try:
-            site.switch_over(machine)
-        except CommandFailed as refusal:
-            if re.search(r"exit code 3\n.*the switchover needs \w+, but it needs about \d+ s to replay", str(refusal)):
-                raise NotYet(refusal) from refusal
-            raise
-        return True
+    def happen(site, machine):
+        for _ in range(REFUSALS):
+            try:
+                return event.happen(site, machine)
+            except CommandFailed as failure:
+                if not TOO_FAR_BEHIND.search(str(failure)):
+                    raise
+                print(failure, flush=True)
+            time.sleep(BURST / REPLAY_RATE)
+        return event.happen(site, machine)
 
-    wait_for(ask_for_it, "the switchover is accepted", 2 * BURST_EVERY_S, every=1)
+    return dataclasses.replace(event, happen=happen)
 
 
 HEAVY_EVENTS = EVENTS | {event.name: event for event in (
-    dataclasses.replace(EVENTS["switchover"], happen=switch_over_when_allowed),
+    despite_bursts(EVENTS["switchover"]),
+    despite_bursts(EVENTS["leader"]),
     Event("absence", "A standby is away for longer than WAL is retained", 5, take_standby_away),
     Event("short-cut", "The host is cut off for three seconds", 15, cut_briefly),
 )}

@@ -31,7 +31,7 @@ from lab.client import Client
 from lab.controllers import ROOT, SANITIZED_RAFT
 from lab.hosts import Lab
 from lab.machines import Machine, find_primary
-from lab.waits import NotYet, wait_for
+from lab.waits import CommandFailed, NotYet, wait_for
 from lab.writer import check
 
 PAGE = (ROOT / "docs/quick-start.md").read_text()
@@ -305,7 +305,10 @@ class Installation:
 
         leader = min(pid for pid in machine.host.pids() if read(f"/proc/{pid}/comm") == "pgregentd\n")
         command = self.others(machine)[0].start("pgregent switchover main --yes")
-        wait_for(lambda: read(pid_file) != running, "the primary shuts down", self.patience_s, every=0.002)
+        wait_for(lambda: read(pid_file) != running or command.poll() is not None, "the primary shuts down",
+                 self.patience_s, every=0.002)
+        if read(pid_file) == running:
+            raise CommandFailed(f"pgregent switchover: exit code {command.returncode}\n{command.communicate()[0]}")
         os.kill(leader, signal.SIGKILL)
         command.communicate()
 
