@@ -77,9 +77,14 @@ void request_take(struct core *core, const struct request *request, struct comma
     }
 }
 
-/* Does it still make sense? While it waited, for hooks or another entry, the primary may have failed. */
+/* Does it still make sense? While it waited, for hooks or another entry, the primary may have failed. The standbys are
+ * judged again only after the checkpoint, or any burst of WAL in those minutes would end the request. */
 static bool is_still_acceptable(struct core *core, struct commands *out)
 {
+    if (awaits_checkpoint(core) && view_is_up(core, core->record.primary) &&
+        !record_is_unsettled(&core->record)) {
+        return true;
+    }
     if (!request_is_acceptable(core, out, &core->waiting)) {
         core->waiting.id = 0;
         return false;

@@ -134,6 +134,30 @@ static void test_switchover_is_refused_if_replay_would_outlast_its_deadline(void
     assert_int_equal(w->reply_code, ERR_OK);
 }
 
+static void test_switchover_judges_a_backlog_only_when_its_checkpoint_has_ended(void **state)
+{
+    (void)state;
+    for (int has_passed = 0; has_passed <= 1; has_passed++) {
+        struct world *w = new_world();
+        w->stuck = COMMAND_CHECKPOINT;
+        submit(w, (struct request){.kind = REQUEST_SWITCHOVER, .node = "pg2"});
+        pass(w, 1000);
+        judge(w, BOTH, &slow);
+        pass(w, 5000);
+        assert_int_not_equal(w->core.waiting.id, 0);
+        if (has_passed) {
+            judge(w, BOTH, &(struct fitness){0});
+            pass(w, 1000);
+        }
+        feed(w, &(struct event){.kind = EVENT_DONE, .id = w->last[COMMAND_CHECKPOINT].id});
+        pass(w, 1000);
+        assert_int_equal(w->core.record.primary, has_passed ? PG2 : PG1);
+        if (!has_passed) {
+            expect_refusal(w, "the switchover needs pg2, but it needs about 8 s");
+        }
+    }
+}
+
 static void test_switchover_avoids_an_impaired_standby(void **state)
 {
     (void)state;
@@ -269,6 +293,7 @@ int main(void)
         cmocka_unit_test(test_failover_waits_for_no_standby_that_cannot_follow_in_time),
         cmocka_unit_test(test_blocked_failover_names_the_obstacle),
         cmocka_unit_test(test_switchover_is_refused_if_replay_would_outlast_its_deadline),
+        cmocka_unit_test(test_switchover_judges_a_backlog_only_when_its_checkpoint_has_ended),
         cmocka_unit_test(test_switchover_avoids_an_impaired_standby),
         cmocka_unit_test(test_switchover_repairs_the_old_primary_at_once_if_commits_need_it),
         cmocka_unit_test(test_fit_candidate_fetches_wal_from_an_unfit_one),
