@@ -94,7 +94,15 @@ static void report_repair(struct report *report, uint32_t slot)
             core_task_failure(core, &core->tasks[COMMAND_REJOIN][slot]));
         break;
     case REPAIR_FAILED:
-        failed = core_has_given_up_cloning(core, slot) ? PHRASE("%s: " CLONES_IN_VAIN, failed) : failed;
+        if (core_has_given_up_cloning(core, slot)) {
+            add(report, REPORT_ERROR, slot,
+                PROBLEM(.code = REASON_REPAIR_FAILED, .message = PHRASE("%s: " CLONES_IN_VAIN, failed),
+                        .detail = failure,
+                        .hint = PHRASE("If WAL was removed, raise max_slot_wal_keep_size or set up backups. "
+                                       "Then run \"pgregent node reclone %s %s\".",
+                                       report->cluster, name)));
+            break;
+        }
         add(report, REPORT_ERROR, slot,
             PROBLEM(.code = REASON_REPAIR_FAILED, .message = failed, .detail = failure,
                     .hint = PHRASE("Run \"pgregent hooks %s\" for the output. After fixing the cause, run "

@@ -172,6 +172,16 @@ static void test_status_names_what_is_not_as_it_should_be(void **state)
     expect_member(world, "GET " CLUSTER "/explain", "evidence/1/message", "connection refused");
 }
 
+static void test_status_names_the_setting_after_two_clones_that_lacked_wal(void **state)
+{
+    struct world *world = *state;
+    struct node *node = &world->core.record.nodes[PG3];
+    node->duty = DUTY_RECLONE;
+    node->duty_epoch = world->core.record.epoch;
+    (void)strcpy(node->duty_why, "after two clones, pg1 has already removed WAL that this standby needs");
+    expect(world, "viewer", "GET " CLUSTER, NULL, 200, "raise max_slot_wal_keep_size");
+}
+
 static void test_writes_are_judged_by_the_setting_in_force(void **state)
 {
     struct world *world = *state;
@@ -860,6 +870,7 @@ int main(void)
         TEST(test_what_is_asked_takes_the_role_for_it),
         TEST(test_status_shows_the_cluster),
         TEST(test_status_names_what_is_not_as_it_should_be),
+        TEST(test_status_names_the_setting_after_two_clones_that_lacked_wal),
         TEST(test_writes_are_judged_by_the_setting_in_force),
         TEST(test_readiness_is_the_same_everywhere),
         TEST(test_reconcilers_add_to_status_and_metrics),
