@@ -357,19 +357,29 @@ static void advance(uint64_t *next_disturbance_ms)
 
 static void check_leaders(void)
 {
-    static uint32_t leader_of[1000];
+    static struct {
+        uint64_t term;
+        uint32_t id;
+    } leaders[1000];
+    static unsigned n_leaders;
     if (now_ms == 0) {
-        (void)memset(leader_of, 0, sizeof leader_of);
+        n_leaders = 0;
     }
     for (unsigned i = 0; i < n_nodes; i++) {
         struct consensus_state state;
         if (nodes[i].up) {
             consensus_state(nodes[i].engine, &state);
             if (state.leader) {
-                uint32_t *known = &leader_of[state.term % 1000];
-                CHECK(*known == 0 || *known == nodes[i].id, "%u and %u lead in term %" PRIu64, *known,
-                      nodes[i].id, state.term);
-                *known = nodes[i].id;
+                unsigned at = 0;
+                while (at < n_leaders && leaders[at].term != state.term) {
+                    at++;
+                }
+                CHECK(at < sizeof leaders / sizeof *leaders, "too many terms");
+                CHECK(at == n_leaders || leaders[at].id == nodes[i].id, "%u and %u lead in term %" PRIu64,
+                      leaders[at].id, nodes[i].id, state.term);
+                leaders[at].term = state.term;
+                leaders[at].id = nodes[i].id;
+                n_leaders += at == n_leaders;
             }
         }
     }
