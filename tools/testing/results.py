@@ -8,6 +8,7 @@ import xml.etree.ElementTree
 from testing import IS_ROOT
 
 CANNOT_RUN = "cannot run on this machine" + ("" if IS_ROOT else ", or needs root")
+REASON_LENGTH = 1200  # The summary repeats why a test failed, because a CI service may keep only the end of a log.
 
 
 @dataclasses.dataclass
@@ -58,8 +59,9 @@ def read_pytest(log: pathlib.Path) -> Count:
     count, report = Count(), log.with_suffix(".xml")
     for case in xml.etree.ElementTree.parse(report).iter("testcase") if report.exists() else ():
         name, skip = case.get("name", ""), case.find("skipped")
-        if case.find("failure") is not None or case.find("error") is not None:
-            count.failed.append(name)
+        failures = [each.get("message", "") for each in case if each.tag in ("failure", "error")]
+        if failures:
+            count.failed.append(f"{name}\n    {' '.join(failures[0].split())[:REASON_LENGTH]}")
         elif skip is not None:
             count.skipped.append((skip.get("message", ""), name))
         else:
