@@ -17,8 +17,8 @@ import tidy_cache  # noqa: E402
 from testing import ROOT, areas, changes, costs, suites  # noqa: E402
 from testing.jobs import Cost, Job, Kind  # noqa: E402
 from testing.record import Record  # noqa: E402
-from testing.results import Count  # noqa: E402
-from testing.schedule import has_room  # noqa: E402
+from testing.results import Count, read_pytest  # noqa: E402
+from testing.schedule import CORES, find_slowness, has_room  # noqa: E402
 
 # In a process of its own, because a schedule reaps all children.
 RUN = """
@@ -105,7 +105,22 @@ def test_a_job_passes_only_if_its_tests_ran(tmp_path, preparation, tests, summar
 @pytest.mark.parametrize("kind", Kind)
 def test_nothing_runs_beside_a_job_that_must_be_alone(kind):
     alone, other = Job("alone", [], Kind.ALONE), Job("other", [], kind)
-    assert has_room(other, []) and not has_room(alone, [other]) and not has_room(other, [alone])
+    assert has_room(other, [], 1) and not has_room(alone, [other], 1) and not has_room(other, [alone], 1)
+
+
+def test_a_slow_machine_runs_fewer_labs(monkeypatch):
+    monkeypatch.setattr(costs, "recorded", lambda: {"lab": Cost(100, 40)})
+    monkeypatch.setattr("testing.schedule.TIMED_JOBS", CORES + 1)
+    lab = Job("lab", [], Kind.TIMED)
+    for processor_seconds, fits in (20, True), (40, True), (100, False):
+        slowness = find_slowness({"lab": Cost(100, processor_seconds), "new": Cost(500, 500)})
+        assert has_room(lab, [lab] * CORES, slowness) == fits
+        assert has_room(lab, [lab] * (CORES - 1), slowness)
+
+
+def test_the_summary_says_why_a_test_failed(tmp_path):
+    (tmp_path / "job.xml").write_text('<testcase name="test_a"><failure message="assert 1&#10;== 2"/></testcase>')
+    assert read_pytest(tmp_path / "job.log").failed == ["test_a\n    assert 1 == 2"]
 
 
 def test_a_verdict_of_clang_tidy_depends_on_all_its_inputs(monkeypatch, tmp_path):

@@ -40,14 +40,21 @@ class Running:
             return self.share.remove()
 
 
-def has_room(job: Job, running: list[Job]) -> bool:
+def find_slowness(measured: dict[str, Cost]) -> float:
+    """How much more processor time the jobs need here than where their costs were recorded."""
+    known = measured.keys() & costs.recorded().keys()
+    recorded = sum(costs.expected(name).processor_seconds for name in known)
+    return max(1, sum(measured[name].processor_seconds for name in known) / max(recorded, 1))
+
+
+def has_room(job: Job, running: list[Job], slowness: float) -> bool:
     if job.kind is Kind.ALONE or any(other.kind is Kind.ALONE for other in running):
         return not running
     alike = [other for other in running if (other.kind is Kind.COMPUTE) == (job.kind is Kind.COMPUTE)]
     if job.kind is Kind.COMPUTE:
         return len(alike) < CORES
     load = sum(1 if each.kind is Kind.PREPARE else costs.expected(each.name).load for each in (job, *alike))
-    return len(alike) < CORES or (len(alike) < TIMED_JOBS and load <= TIMED_LOAD)
+    return len(alike) < CORES or (len(alike) < TIMED_JOBS and load * slowness <= TIMED_LOAD)
 
 
 def urgency(job: Job) -> tuple[bool, bool, float]:
@@ -62,6 +69,7 @@ class Schedule:
         self.costs: dict[str, Cost] = {}
         self.exported: dict[str, str] = {}
         self._running: dict[int, Running] = {}
+        self._whole_labs: dict[str, Cost] = {}
         self._on_end: Callable[[Job], None]
 
     def run(self, jobs: list[Job], on_end: Callable[[Job], None] = lambda _job: None) -> None:
@@ -89,7 +97,7 @@ class Schedule:
             self.counts[job.name] = Count(failed=["not run, because a preparation failed"])
         elif prepared.skipped:
             self.counts[job.name] = Count(skipped=[(prepared.skipped[0][0], job.name)])
-        elif has_room(job, [each.job for each in self._running.values()]):
+        elif has_room(job, [each.job for each in self._running.values()], find_slowness(self._whole_labs)):
             running = Running(job, self.exported)
             self._running[running.process.pid] = running
         else:
@@ -105,6 +113,8 @@ class Schedule:
         code = running.process.returncode = os.waitstatus_to_exitcode(status)
         cost = self.costs[job.name] = Cost(time.monotonic() - running.began,
                                            running.share.processor_seconds() or usage.ru_utime + usage.ru_stime)
+        if job.kind is Kind.TIMED and "on_request" not in job.name:  # Of the others, CI runs only parts.
+            self._whole_labs[job.name] = cost
         count = self.counts[job.name] = judge(job, code)
         if not running.clean_up():
             count.failed.append("it left processes behind")
