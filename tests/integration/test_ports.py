@@ -135,9 +135,15 @@ def test_a_full_standby_is_promoted_although_its_agent_hangs(lab):
 def test_a_client_gets_the_servers_error_where_no_other_host_does_better(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines
-    leaked = fill(site, db1)
-    time.sleep(3)  # Two samples.
-    assert "slots are reserved" in find_error(site, db1)
+    leaked = []
+
+    def find_error_while_full():
+        """Empty if a session of pgregent has given up its place meanwhile."""
+        leaked.extend(fill(site, db1))
+        time.sleep(3)  # Two samples.
+        return find_error(site, db1)
+
+    assert "slots are reserved" in wait_for(find_error_while_full, "db1 stays full")
     leaked.clear()
 
     db1.run("pgregent pause --reason test")
