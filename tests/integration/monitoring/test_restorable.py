@@ -46,6 +46,7 @@ def check_metrics(prometheus, backups):
         prometheus.wait_result(query.replace("$job", "pgregent").replace("$cluster", "main"))
 
 
+@pytest.mark.timeout(600)
 def test_page_and_metrics_follow_the_backups(lab):
     site, repository = Installation(lab), SharedPath(lab)
     db1, prometheus = site.machines[0], Prometheus(Group(site))
