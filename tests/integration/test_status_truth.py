@@ -70,6 +70,7 @@ def test_verdicts_agree_with_clients_through_each_event(lab, part):
 
 
 @pytest.mark.on_request
+@pytest.mark.alone
 @pytest.mark.needs("package")
 @pytest.mark.timeout(2400)
 @pytest.mark.parametrize("part", range(PARTS))
