@@ -16,6 +16,7 @@ from jepsen.sites import SiteWorld
 from lab import outages, postgres
 
 LEDGER = ROOT / "jepsen/ledger.jsonl"
+REASON_LENGTH = 300  # In the ledger. The report has all of it.
 RUNS = ROOT / "build/jepsen"
 
 CAMPAIGNS = {
@@ -128,6 +129,7 @@ def enter(result, directory):
             "recoveries": collections.Counter(recovery["kind"] for recovery in result["recoveries"]),
             "faults": collections.Counter(fault["fault"] for fault in result["faults"] if "proof" in fault),
             "worst": {"silence_s": longest(result["silences"]), "healing_s": longest(result["healings"])},
-            "reasons": result["reasons"]["invalid"] + result["reasons"]["unknown"], "directory": directory}
+            "reasons": [reason[:REASON_LENGTH] for reason in result["reasons"]["invalid"] + result["reasons"]["unknown"]],
+            "directory": directory}
     with open(LEDGER, "a", encoding="utf-8") as file:
         file.write(json.dumps(line) + "\n")
