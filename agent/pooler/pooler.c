@@ -101,6 +101,7 @@ static void end_process(pid_t pid)
         complain("close it", "another program listens at pooler.socket");
         return;
     }
+    (void)kill(pid, SIGSTOP); /* Or it would see a server's connection reset, and close that client itself. */
     (void)pooler_sockets_abort(pid, is_tcp_connection, NULL);
     if (kill(pid, SIGKILL) != 0) {
         complain("close it", strerror(errno));

@@ -1,9 +1,10 @@
 """Hosts and links that half work: what `status` says meanwhile, and that the application gets away from them."""
 import re
 
+import psycopg2
 import pytest
 
-from lab.installation import Installation
+from lab.installation import Installation, with_hosts
 from lab.waits import wait_for
 
 
@@ -110,6 +111,31 @@ def test_a_host_that_loses_packets_closes_its_pooler_while_its_server_is_down(la
         wait_pooler_closed(db2)
         assert "the network of this host loses" in db2.run("journalctl -u pgregent-agent")
     assert site.wait_healthy(can_fail_over=True) is db1 and site.history() == []
+
+
+@pytest.mark.on_request
+def test_a_pooler_that_is_closed_resets_every_client(lab):
+    """A connection that PgBouncer closes itself lingers until its last answer has crossed the lossy network."""
+    site = Installation(lab)
+    db1, db2, _ = site.machines
+    db1.lead()
+
+    def begin():
+        with site.application.network():
+            session = psycopg2.connect(with_hosts(site.pooled_dsn, [db2]))
+        session.cursor().execute("SELECT 1")
+        return session
+
+    earlier = [begin() for _ in range(20)]  # So that the connections to the server have the lower descriptors.
+    for session in earlier:
+        session.commit()
+    sessions = [begin() for _ in earlier]
+    with site.stopped(db2), lab.wires.dropping('iifname "db2" tcp sport 7433 numgen random mod 100 < 40'):
+        wait_pooler_closed(db2)
+    assert "server conn crashed" not in db2.run("journalctl -u pgbouncer")
+    for session in sessions:
+        with pytest.raises(psycopg2.OperationalError):
+            session.commit()
 
 
 @pytest.mark.on_request
