@@ -239,7 +239,7 @@ static bool is_predecessor(const struct routing *routing, const struct peer *pee
     const uint32_t epoch = peer != NULL ? peer->epoch : routing->local.epoch;
     const bool waits = peer != NULL ? peer->lacks_standbys && !MUTANT("a3-old-primary-may-succeed")
                                     : lacks_standbys(&routing->local);
-    return routing->is_settled && epoch == routing->primary_epoch && waits;
+    return epoch == routing->primary_epoch && waits;
 }
 
 static unsigned count_synchronous(const struct sample *local)
@@ -268,8 +268,8 @@ bool routing_is_primary(const struct routing *routing, uint64_t now_ms)
     }
     bool do_all_agree = routing->n_peers > 0;
     for (const struct peer *peer = routing->peers; peer < routing->peers + routing->n_peers; peer++) {
-        const bool is_rival =
-            peer->is_writable && routing_is_fresh(peer->heard_ms, now_ms) && !is_predecessor(routing, peer);
+        const bool is_rival = peer->is_writable && routing_is_fresh(peer->heard_ms, now_ms) &&
+                              !(routing->is_settled && is_predecessor(routing, peer));
         if (peer->epoch > local->epoch || (peer->epoch == local->epoch && is_rival)) {
             return false; /* A failover has begun. */
         }
@@ -312,7 +312,8 @@ bool routing_may_be_successor(const struct routing *routing, struct target targe
     const bool is_promoted =
         peer != NULL ? routing_is_fresh(peer->heard_ms, now_ms) && peer->is_promoted && peer->epoch >= epoch
                      : sample_is_promoted(&routing->local) && routing->local.epoch >= epoch;
-    return is_promoted && !is_predecessor(routing, peer);
+    /* A candidate waits for standbys too, until the leader settles. Its own port must stay open for them. */
+    return is_promoted && !((peer != NULL || routing->is_settled) && is_predecessor(routing, peer));
 }
 
 bool routing_is_misrouted(const struct routing *routing, const char *route, uint64_t now_ms)
