@@ -74,6 +74,35 @@ static int set(const struct cli *cli, json_t *declaration, void *parameters)
     return EXIT_DONE;
 }
 
+/* PostgreSQL would take it for a parameter of an extension, and accept any value. */
+static bool is_key_of_specification(const char *name)
+{
+    static const char *const sections[] = {"login.",     "replication.", "rewind.",     "durability.",
+                                           "detection.", "failover.",    "switchover.", "rejoin.",
+                                           "reads.",     "slots."};
+    for (size_t i = 0; i < sizeof sections / sizeof *sections; i++) {
+        if (strncmp(name, sections[i], strlen(sections[i])) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int refuse_keys_of_specification(json_t *parameters)
+{
+    for (void *it = json_object_iter(parameters); it != NULL; it = json_object_iter_next(parameters, it)) {
+        const char *name = json_object_iter_key(it);
+        if (is_key_of_specification(name)) {
+            return complain_of(
+                EXIT_USAGE,
+                PROBLEM(.message = PHRASE("%s belongs to pgregent's specification, not to PostgreSQL", name),
+                        .hint = "Run \"pgregent spec > spec.yaml\", edit that file, and run "
+                                "\"pgregent apply -f spec.yaml\"."));
+        }
+    }
+    return EXIT_DONE;
+}
+
 static int read_assignments(const struct cli *cli, json_t *parameters)
 {
     for (unsigned i = 1; i < cli->n_arguments; i++) {
@@ -84,7 +113,7 @@ static int read_assignments(const struct cli *cli, json_t *parameters)
         (void)json_object_update(parameters, assignment); /* The last one counts, as in postgresql.conf. */
         json_decref(assignment);
     }
-    return EXIT_DONE;
+    return refuse_keys_of_specification(parameters);
 }
 
 int run_config_set(struct cli *cli)

@@ -8,6 +8,7 @@
 
 #include "controller/reconcilers/settings/proposal.h"
 #include "controller/service/api/internal.h"
+#include "controller/service/config/specification.h"
 #include "tests/unit/cli_run.h"
 
 static struct {
@@ -154,6 +155,21 @@ static void test_mistakes_change_nothing(void **state)
 }
 
 /* The arguments are split at spaces, so these rules have tabs. */
+static void test_no_key_of_the_specification_passes_for_a_parameter(void **state)
+{
+    struct world *world = *state;
+    unsigned n_refused = 0;
+    for (const struct key *section = spec_keys; section->name != NULL; section++) {
+        for (const struct key *key = section->keys; section->shape == KEY_MAP && key->name != NULL; key++) {
+            pgregent(world, EXIT_USAGE, PHRASE("config set work_mem=8MB %s.%s=1", section->name, key->name));
+            expect_text(run.err.text, "pgregent apply");
+            n_refused++;
+        }
+    }
+    assert_true(n_refused > 0);
+    assert_int_equal(fake.version, 0);
+}
+
 static void test_a_rule_is_added_at_the_top_and_only_once(void **state)
 {
     struct world *world = *state;
@@ -282,6 +298,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_set_get_and_unset, open_world, close_world),
         cmocka_unit_test_setup_teardown(test_mistakes_change_nothing, open_world, close_world),
+        cmocka_unit_test_setup_teardown(test_no_key_of_the_specification_passes_for_a_parameter, open_world,
+                                        close_world),
         cmocka_unit_test_setup_teardown(test_a_rule_is_added_at_the_top_and_only_once, open_world,
                                         close_world),
         cmocka_unit_test_setup_teardown(test_a_dry_run_shows_each_node, open_world, close_world),
