@@ -8,7 +8,10 @@ static bool bars_schedule(const struct core *core, const struct scheduled_switch
     const struct scheduled_switchover *stored = &core->record.schedule;
     if (wanted->at_ms == 0) {
         return stored->at_ms == 0 &&
-               because(ret_why, .code = "nothing_to_do", .message = "no switchover is scheduled");
+               because(ret_why, .code = "nothing_to_do", .message = "no switchover is scheduled",
+                       .detail = record_is_recovering(&core->record)
+                                     ? "The change of primary that has begun cannot be cancelled."
+                                     : NULL);
     }
     if (schedule_is_pending(stored)) {
         return because(ret_why, .code = "switchover_scheduled",

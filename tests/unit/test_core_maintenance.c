@@ -56,6 +56,17 @@ static void test_a_cancelled_switchover_is_not_run_in_place_of_the_next(void **s
     assert_int_equal(w->core.record.recovery.id, 0);
 }
 
+static void test_cancelling_says_that_a_switchover_has_begun(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->slow = HOOK_PAUSE;
+    submit(w, (struct request){.kind = REQUEST_SWITCHOVER});
+    pass(w, 500);
+    submit(w, (struct request){.kind = REQUEST_SCHEDULE});
+    expect_refusal(w, "has begun cannot be cancelled");
+}
+
 static void test_a_schedule_is_refused_with_its_reason(void **state)
 {
     (void)state;
@@ -253,6 +264,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_r1_a_scheduled_switchover_survives_its_leader_and_runs_once),
         cmocka_unit_test(test_a_cancelled_switchover_is_not_run_in_place_of_the_next),
+        cmocka_unit_test(test_cancelling_says_that_a_switchover_has_begun),
         cmocka_unit_test(test_a_schedule_is_refused_with_its_reason),
         cmocka_unit_test(test_a_schedule_ends_with_its_failure_or_with_another_primary),
         cmocka_unit_test(test_a_standby_is_out_of_service_while_it_restarts),
