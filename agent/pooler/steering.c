@@ -361,7 +361,7 @@ static void watch_pausing(struct request *request)
         answer(request, 1,
                PHRASE("PgBouncer did not pause within %" PRIu64
                       " ms, probably because a transaction is still open. "
-                      "End it, or raise switchover.pause_deadline and the hook's timeout.",
+                      "End it, or raise both switchover.pause_deadline and hooks.timeout in pgregent.yaml.",
                       request->deadline_ms));
     }
 }
