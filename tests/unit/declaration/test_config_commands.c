@@ -154,7 +154,6 @@ static void test_mistakes_change_nothing(void **state)
     assert_int_equal(fake.version, 1);
 }
 
-/* The arguments are split at spaces, so these rules have tabs. */
 static void test_no_key_of_the_specification_passes_for_a_parameter(void **state)
 {
     struct world *world = *state;
@@ -170,6 +169,7 @@ static void test_no_key_of_the_specification_passes_for_a_parameter(void **state
     assert_int_equal(fake.version, 0);
 }
 
+/* The arguments are split at spaces, so these rules have tabs. */
 static void test_a_rule_is_added_at_the_top_and_only_once(void **state)
 {
     struct world *world = *state;
