@@ -22,7 +22,7 @@ BUILD = ROOT / "build/mutants"
 TABLE = ROOT / "tests/mutants.md"
 BEGIN, END = "<!-- ./dev verify mutants writes from here -->\n", "<!-- to here -->\n"
 FINDERS = ("model", "simulator", "run")
-SIMULATOR_SECONDS = 20  # Of one processor.
+SCHEDULES = 5000  # A limit in seconds would make the result depend on the machine.
 RUNS_AT_ONCE = 3  # They wait more than they work.
 
 
@@ -282,9 +282,9 @@ def find_by_simulator(mutant):
     """Schedule after schedule, from seed 1 on. A schedule's number is its seed."""
     begin = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime
     with tempfile.TemporaryDirectory() as directory, subprocess.Popen(
-            [BUILD / "tests/sim/sim", "--list", "--seeds", "1-100000000"], cwd=directory, text=True,
-            env={**os.environ, "PGREGENT_MUTANT": mutant.name}, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_CPU, (SIMULATOR_SECONDS,) * 2)) as simulator:
+            [BUILD / "tests/sim/sim", "--list", "--seeds", f"1-{SCHEDULES}"], cwd=directory, text=True,
+            env={**os.environ, "PGREGENT_MUTANT": mutant.name}, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT) as simulator:
         found = re.search(r"seed (\d+): (\w+)", simulator.stdout.readline())
         simulator.kill()
     seconds = resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime - begin
