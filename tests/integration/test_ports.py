@@ -173,9 +173,7 @@ def test_a_fault_of_two_seconds_on_the_clients_side_ends_no_session(site):
     db1 = site.machines[0]
     clients, idle = [site.client(), site.client(direct=True)], connect(site, db1)
     for pause_s in 2.0, 2.3, 2.6, 2.9:  # Each meets the keepalives at another moment.
-        site.lab.isolate(site.application)
-        time.sleep(2)
-        site.lab.heal()
+        site.lab.wires.interrupt(site.application, 2)
         for client in clients:
             client.wait_write()
         time.sleep(pause_s)

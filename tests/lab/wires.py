@@ -8,6 +8,7 @@ import ctypes
 import json
 import pathlib
 import subprocess
+import time
 
 from lab import guard
 
@@ -106,6 +107,13 @@ class Bridge(Wires):
         self._nft("\n".join(f"add rule bridge lab faults ether type ip {match} drop" for match in matches))
         yield
         self._nft("flush chain bridge lab faults")
+
+    def interrupt(self, host, seconds):
+        """Isolates it. The kernel ends this fault, so that a busy machine does not lengthen it."""
+        self._nft("add set bridge lab interrupted { type ifname; flags timeout; }")
+        with self.dropping("iifname @interrupted", "oifname @interrupted"):
+            self._nft(f'add element bridge lab interrupted {{ "{host.name}" timeout {round(seconds * 1000)}ms }}')
+            time.sleep(seconds)
 
     def _nft(self, commands):
         with network(self.namespace):
