@@ -144,7 +144,10 @@ def test_a_typo_in_the_settings_harms_no_client(site):
     assert setting(machine, "client_tls_sslmode") == "require"
     assert setting(machine, "conffile") == "/etc/pgbouncer/pgbouncer.ini"
     wait_for(lambda: "pool_mod" in machine.run("pgregent check", expect=None), "check names the typo", every=0.5)
+    assert "pooler-reload" in machine.run("ls /run/pgregent-agent")
     machine.run("sed -i '/^pool_mod =/d' /etc/pgbouncer/pgbouncer.ini")
+    wait_for(lambda: "pooler-reload" not in machine.run("ls /run/pgregent-agent"),
+             "the reload that the typo has held up is done", every=0.2)
 
 
 @pytest.mark.on_request
