@@ -13,6 +13,7 @@ import tidy_cache
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 FIRST_RELEASE = "48df57e"
+CPPCHECK_CACHE = tidy_cache.CACHE / "cppcheck"  # It keeps each file's findings there until the file's tokens change.
 DATA = ("tests/fuzz/corpus/", "tests/sim/schedules/", "tests/sim/conditions/")
 
 
@@ -62,6 +63,7 @@ def commands(names: list[str]) -> list[list[str]]:
     c, shell, python = ([name for name in names if language(name) == wanted] for wanted in ("c", "shell", "python"))
     units = [name for name in c if name.endswith(".c")]
     build = compile_database() if units else ""
+    CPPCHECK_CACHE.mkdir(parents=True, exist_ok=True)
     web = ["web"] if any(name.startswith("web/") for name in names) else []
     linters = [
         # NODE_PATH: a Node.js that is not Debian's does not search Debian's modules.
@@ -72,7 +74,8 @@ def commands(names: list[str]) -> list[list[str]]:
         ([sys.executable, "-m", "flake8"], python),
         ([sys.executable, "-m", "mypy"], [name for name in python if not is_test(name)]),
         (["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--inline-suppr",
-          "--suppress=missingInclude", "--std=c11", "-I", ".", "-I", build], units),
+          "--suppress=missingInclude", f"--cppcheck-build-dir={CPPCHECK_CACHE}", "--std=c11", "-I", ".", "-I", build],
+         units),
         *((["clang-tidy", "--quiet", "-p", build], [unit]) for unit in units),
     ]
     return [linter + files for linter, files in linters if files]
