@@ -55,6 +55,7 @@ def test_verdicts_agree_with_clients_when_one_host_and_then_two_lose_power(lab):
 
 
 @pytest.mark.on_request
+@pytest.mark.alone  # With 0.6 of a core, heartbeats and logins time out, and "unknown" is the right answer.
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("part", range(PARTS))
 def test_verdicts_agree_with_clients_through_each_event(lab, part):
