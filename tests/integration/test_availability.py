@@ -46,6 +46,7 @@ def fixture_site():
         assert verdict.sound, verdict
 
 
+@pytest.mark.on_request
 @pytest.mark.needs("release-0.2.0")
 def test_hosts_of_the_previous_release_work_unchanged_and_are_converted(lab):
     site = Installation(lab, release="0.2.0")

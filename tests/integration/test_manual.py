@@ -140,8 +140,9 @@ def specification(sites, ssh):
     return yaml.safe_dump(spec)
 
 
+@pytest.mark.on_request
 @pytest.mark.since(15)
-@pytest.mark.parametrize("way", ["agents", pytest.param("ssh", marks=pytest.mark.on_request)])
+@pytest.mark.parametrize("way", ["agents", "ssh"])
 def test_manual_leads_to_a_cluster_that_survives_a_host(lab, way):
     sites = [Site(lab, number) for number in (1, 2, 3)]
     db1 = sites[0]

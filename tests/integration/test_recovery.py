@@ -129,7 +129,8 @@ def test_r1_leaders_die_during_a_switchover_whose_candidate_dies_too(cluster):
     cluster.judge()
 
 
-@pytest.mark.parametrize("record", ["chosen", "promoting", "promoted"])
+@pytest.mark.parametrize("record", [pytest.param("chosen", marks=pytest.mark.on_request), "promoting",
+                                    pytest.param("promoted", marks=pytest.mark.on_request)])
 def test_r8_leader_that_slept_changes_nothing_any_more(cluster, record):
     old, sleeper = cluster.primary, cluster.lead(f"applied.{record}:stop")
     old.kill()

@@ -72,8 +72,8 @@ AREAS = {
         "test_certificate_* test_company_certificates test_rotate_passwords"),
     "set-up": Area(
         "cli/setup/* setup/*",
-        """test_leave test_manual test_patroni* test_quick_start test_setup* test_takeover guides/test_adopt_guide
-        guides/test_hosts_guide guides/test_without_pgregent_guide"""),
+        """test_availability test_leave test_manual test_patroni* test_quick_start test_setup* test_takeover
+        guides/test_adopt_guide guides/test_hosts_guide guides/test_without_pgregent_guide"""),
     "packages": Area(
         "agent/supervisor/* debian/* packaging/* setup/container/* tools/package tools/portable.py",
         "test_ansible test_container* test_debian_package test_packaging test_portable_packages test_rpm_hosts"),

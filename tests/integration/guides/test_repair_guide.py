@@ -10,7 +10,7 @@ from lab.procedures import check_logins, shell, switch_over
 from lab.waits import wait_for
 from lab.writer import check
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
 
 ARCHIVING = "archive_mode = on\narchive_command = 'test ! -f /backup/wal/%f && cp %p /backup/wal/%f'\n"
 
@@ -79,7 +79,6 @@ def test_repair_of_a_standby(lab):
     assert site.verdict().sound
 
 
-@pytest.mark.on_request
 def test_point_in_time_recovery(lab):
     backup = lab.directory / "backup"
     (backup / "wal").mkdir(parents=True)
