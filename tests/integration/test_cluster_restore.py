@@ -56,7 +56,24 @@ def read_old_data(site, machine, path):
     return ids
 
 
-def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_before(lab):
+def reach_both_histories(site, abandoned, confirm):
+    """No restore is final."""
+    restored = site.take_moment()
+    site.restore(abandoned)
+    assert ask(site.application, site.pooled_dsn, "SELECT to_regclass('orders')") is None
+    former = site.status()["restore"]["former_timeline"]
+    assert f"from timeline {former} " in site.cli("history")
+    undo, = blocks("restore.md", "Undo the restore")
+    site.asked.run(adapt(undo, {"--timeline 3": f"--timeline {former}"}))
+    assert "To undo this restore" in site.asked.run(confirm)
+    site.check_restored(restored)
+    named = site.problems()["restore_data_kept"]["detail"]
+    assert any(f"{node}, in {paths[-1]}." in named for node, paths in site.kept().items())
+    assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
+
+
+@pytest.mark.parametrize("is_undone", [False, pytest.param(True, marks=pytest.mark.on_request)])
+def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_before(lab, is_undone):
     site = BackedUp(lab, S3)
     ask(site.application, site.dsn, "CREATE TABLE orders AS SELECT 'order ' || generate_series(1, 100) AS name")
     site.client()
@@ -86,20 +103,8 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     assert set(kept) == {"db1", "db2", "db3"}
     assert read_old_data(site, old_primary, *kept[old_primary.name]) == last.ids
     site.fail_over()
-    restored = site.take_moment()
-
-    # No restore is final: both histories can be reached again.
-    site.restore(abandoned)
-    assert ask(site.application, site.pooled_dsn, "SELECT to_regclass('orders')") is None
-    former = site.status()["restore"]["former_timeline"]
-    assert f"from timeline {former} " in site.cli("history")
-    undo, = blocks("restore.md", "Undo the restore")
-    site.asked.run(adapt(undo, {"--timeline 3": f"--timeline {former}"}))
-    assert "To undo this restore" in site.asked.run(confirm)
-    site.check_restored(restored)
-    named = site.problems()["restore_data_kept"]["detail"]
-    assert any(f"{node}, in {paths[-1]}." in named for node, paths in site.kept().items())
-    assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
+    if is_undone:
+        reach_both_histories(site, abandoned, confirm)
     release, = blocks("restore.md", "Delete the old data")
     site.asked.run(release, typed="y\n")
     site.check_released()

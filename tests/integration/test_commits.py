@@ -62,6 +62,7 @@ def test_clients_with_a_query_timeout_and_a_subscription_lose_nothing_on_a_cut_o
     assert verdict.sound and not verdict.warnings, verdict
 
 
+@pytest.mark.on_request
 def test_without_the_library_check_and_history_tell_the_risk_and_one_command_ends_it(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines

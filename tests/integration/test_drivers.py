@@ -174,6 +174,7 @@ def test_pages_have_the_same_strings():
     assert configuration("libpq", "pooled") == pages.to_pooler(block("libpq"))
 
 
+@pytest.mark.on_request
 def test_drivers_survive_a_lost_host_and_spare_a_slow_one(lab):
     site = Installation(lab)
     db1 = site.machines[0]

@@ -8,6 +8,8 @@ from lab.fips import FipsMachine
 from lab.installation import Installation, ask, with_hosts
 from lab.waits import CommandFailed, wait_for
 
+pytestmark = pytest.mark.on_request
+
 
 def find_admitting(site, login):
     """The names of the hosts whose PgBouncer accepts @login."""
@@ -65,7 +67,6 @@ def test_roles_and_rules_reach_pgbouncer_without_md5(lab):
     assert find_stale(site) == (set(), set())
 
 
-@pytest.mark.on_request
 def test_keys_and_passwords_are_rotated_without_md5(lab):
     site = Installation(lab, machine_type=FipsMachine)
     client = site.client()
@@ -76,7 +77,6 @@ def test_keys_and_passwords_are_rotated_without_md5(lab):
     assert site.verdict().sound
 
 
-@pytest.mark.on_request
 def test_status_and_metric_name_each_pgbouncer_with_stale_lists(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines

@@ -23,6 +23,7 @@ def wait_pooler_closed(machine):
              f"the pooler of {machine.name} is closed", every=0.5)
 
 
+@pytest.mark.on_request
 def test_a_client_leaves_a_hung_pooler_whose_last_answer_was_lost(lab):
     """Only small packets arrive, so the pooler's host keeps answering the client's keepalives."""
     site = Installation(lab)

@@ -6,9 +6,9 @@ from lab.heavy import HEAVY_EVENTS, HeavyInstallation
 
 @pytest.mark.needs("package")
 @pytest.mark.timeout(900)
-def test_heavy_cluster_heals_after_a_short_cut_and_a_power_failure(lab):
+@pytest.mark.parametrize("name", ["power", pytest.param("short-cut", marks=pytest.mark.on_request)])
+def test_heavy_cluster_heals(lab, name):
     with HeavyInstallation(lab, has_backups=True) as site:
-        for name in "short-cut", "power":
-            toll = site.suffer(HEAVY_EVENTS[name], site.wait_healthy())
-            print(f"{name}: {toll}")
-            assert toll.faults == [], name
+        toll = site.suffer(HEAVY_EVENTS[name], site.wait_healthy())
+        print(f"{name}: {toll}")
+        assert toll.faults == []

@@ -141,6 +141,7 @@ def switch_over(site, rogue, primary):
     assert db1.status()["primary"] == "db1"
 
 
+@pytest.mark.on_request
 def test_an_ordinary_role_stops_no_failover_rejoin_or_switchover(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines

@@ -11,6 +11,8 @@ from lab.guides import blocks, check_output, outputs
 from lab.installation import PASSWORD, Installation, ask, with_hosts
 from lab.waits import wait_for
 
+pytestmark = pytest.mark.on_request
+
 REJECT_REPORT = "pgregent config set --on primary --hba 'host all report all reject'"
 REJECT_LOADER = "pgregent config set --on standbys --hba 'host all loader all reject'"
 
@@ -105,7 +107,6 @@ def test_rules_follow_a_switchover_and_a_failover(lab):
     assert check_both_routes(site) is not db2
 
 
-@pytest.mark.on_request
 def test_rules_need_no_controller_and_a_start_needs_no_agent(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
@@ -133,7 +134,6 @@ def test_rules_need_no_controller_and_a_start_needs_no_agent(lab):
     check_server(site, db1, True)
 
 
-@pytest.mark.on_request
 def test_rules_keep_their_order_and_outlast_a_clone(lab):
     site = Installation(lab)
     db1, db2, db3 = site.machines
@@ -153,7 +153,6 @@ def test_rules_keep_their_order_and_outlast_a_clone(lab):
     assert log_in(site, db2, "loader") == "refused"
 
 
-@pytest.mark.on_request
 def test_harmful_rules_are_refused(lab):
     site = Installation(lab)
     db1, db2, _ = site.machines
@@ -183,7 +182,6 @@ def test_harmful_rules_are_refused(lab):
     assert "no block of rules" in db1.run(REJECT_REPORT.replace("report", "other"), expect=3)
 
 
-@pytest.mark.on_request
 @pytest.mark.needs("release-0.4.0")
 def test_rules_for_a_role_wait_for_the_upgrade(lab):
     site = Installation(lab, release="0.4.0")

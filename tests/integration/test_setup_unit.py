@@ -8,6 +8,8 @@ from lab.installation import choose_version
 from lab.machines import Machine
 from test_quick_start import TOKEN
 
+pytestmark = pytest.mark.on_request
+
 UNIT = "postgresql-srv-data"
 STARTED = "SELECT pg_postmaster_start_time()"
 
@@ -146,7 +148,6 @@ def test_a_server_without_a_unit_gets_one(lab):
     assert runs_in_unit(db1) and settings(db1) == GIVEN
 
 
-@pytest.mark.on_request
 def test_a_crash_is_repaired_under_a_unit_that_stays_active(lab):
     db1 = Machine(lab, "db1", "10.0.0.11", choose_version())
     db1.run(f"""dpkg --install pgregent_*.deb; pg_dropcluster --stop {db1.version} main; cd /

@@ -14,7 +14,7 @@ from testing import ROOT, costs
 from testing.areas import AREAS, PROOFS, Area
 from testing.jobs import Job, Kind
 
-MINUTES = 4
+MINUTES = 3
 DAY_S = 86400
 
 

@@ -37,6 +37,7 @@ def rotate(server, number):
 
 @pytest.mark.since(17)
 @pytest.mark.extras
+@pytest.mark.on_request
 def test_partitions_rotate_across_a_failover_and_the_old_primary_rejoins(lab, servers):
     old = servers[0]
     for server in reversed(servers):
