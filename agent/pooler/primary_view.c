@@ -21,31 +21,34 @@ enum { TIMEOUT_MS = 2500, GRANT_EVERY_MS = 60000, ROUTES_SIZE = 64 * 1024, MARK_
 #define SETTING(name) ", current_setting('" name "', true) AS \"" name "\""
 
 /* PgBouncer remembers the "reported" parameters from a pool's first login, and sets them for every client.
- * Its server connections also lack a library that was preloaded since. */
+ * Its server connections also lack a library that was preloaded after they began. */
 // clang-format off
 static const char greeting[] =
     "SET search_path = pg_catalog, pg_temp; SET client_encoding = SQL_ASCII; SET statement_timeout = 2500;"
     " SET jit = off; " PREPARE_DIGEST_SQL ";"
-    " PREPARE pulse AS WITH sessions AS (SELECT datid, usesysid, state, query"
-    "  FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')"
+    " PREPARE pulse AS WITH sessions AS (SELECT datid, usesysid, state, query, backend_type, application_name,"
+    "  backend_start FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend')"
     " SELECT NOT pg_is_in_recovery() AS is_primary, has_table_privilege('pg_authid', 'SELECT')"
     "  AND has_function_privilege('pg_hba_file_rules()', 'EXECUTE') AS is_permitted,"
     " to_char(pg_conf_load_time() AT TIME ZONE 'UTC', 'YYYYMMDDHH24MISSUS') AS loaded, pg_backend_pid() AS pid,"
     " extract(epoch FROM pg_postmaster_start_time()) AS started, host(inet_client_addr()) AS address, " ACTIVITY_SQL ","
     " hashtextextended(concat(current_setting('TimeZone'), current_setting('DateStyle'),"
-    "  current_setting('IntervalStyle'), current_setting('standard_conforming_strings'),"
-    "  current_setting('" NOCANCEL_SINCE "', true)), 0) AS reported,"
+    "  current_setting('IntervalStyle'), current_setting('standard_conforming_strings')), 0) AS reported,"
+    " EXISTS (SELECT FROM sessions WHERE " IS_APPLICATION_SQL " AND backend_start < to_timestamp(substring("
+    "  current_setting('" NOCANCEL_SINCE "', true), '^[0-9]{1,11}[.][0-9]+$')::float8)) AS lacks_library,"
     POOL_CONNECTIONS_SQL " AS connections, (SELECT count(*) FROM sessions) AS n_sessions,"
     " EXISTS (SELECT FROM sessions WHERE state = 'active' AND query ~* '(drop|create|alter)[[:space:]]+database')"
     "  AS needs_database, (SELECT min(most) FROM ("
     "  SELECT (SELECT rolconnlimit FROM pg_roles WHERE oid = usesysid), count(*) FROM sessions GROUP BY usesysid"
     "  UNION ALL SELECT (SELECT datconnlimit FROM pg_database WHERE oid = datid), count(*) FROM sessions"
     "   GROUP BY datid) AS limits (most, used) WHERE most > 0 AND used >= most) AS reached_limit"
-    SETTING(POOL_ACCESS) SETTING(POOL_CLIENTS) SETTING(POOL_SIZE_MOST) SETTING(POOL_RESERVED);
+    SETTING(POOL_ACCESS) SETTING(POOL_CLIENTS) SETTING(POOL_SIZE_MOST) SETTING(POOL_RESERVED)
+    SETTING(NOCANCEL_SINCE);
 // clang-format on
 
 struct marks {
     char started[MARK_SIZE], pid[MARK_SIZE], loaded[MARK_SIZE], digest[MARK_SIZE], reported[MARK_SIZE];
+    char server[MARK_SIZE], preloaded[MARK_SIZE];
 };
 
 static struct {
@@ -56,6 +59,7 @@ static struct {
     struct primary_view view;
     struct pool_settings settings; /* They count together with the rules of the same reload. */
     struct marks known, seen;
+    bool lacks_library; /* Some application's session does. */
     struct catalog_digest digest;
 } look;
 
@@ -121,6 +125,14 @@ static bool has_reloaded(void)
            (order < 0 && strcmp(look.seen.pid, look.known.pid) == 0);
 }
 
+/* Each server has preloaded the library at a time of its own, and a new route has already replaced the connections. To
+ * replace them again while the pools fill would abort a login, and so disconnect clients (console.h). */
+static bool has_preloaded(void)
+{
+    return strcmp(look.seen.preloaded, look.known.preloaded) != 0 &&
+           (strcmp(look.seen.server, look.known.server) == 0 || look.lacks_library);
+}
+
 /* pg_hba_file_rules shows the file, whose rules count only from a reload on, and only if it has no error. */
 static void on_policy(const PGresult *result, const struct error *err)
 {
@@ -134,8 +146,8 @@ static void on_policy(const PGresult *result, const struct error *err)
         (void)json_object_set(policy, "rules", json_object_get(old, "rules"));
     }
     save_rules();
-    const bool is_outdated =
-        policy_outdates_sessions(old, policy) || strcmp(look.seen.reported, look.known.reported) != 0;
+    const bool is_outdated = policy_outdates_sessions(old, policy) || has_preloaded() ||
+                             strcmp(look.seen.reported, look.known.reported) != 0;
     json_decref(old);
     finish(NULL, is_outdated);
 }
@@ -217,7 +229,10 @@ static void on_pulse(const PGresult *result, const struct error *err)
     look.view.needs_database = *pg_cell(result, 0, "needs_database") == 't';
     look.view.reached_limit = strtol(pg_cell(result, 0, "reached_limit"), NULL, 10);
     (void)text_format(look.view.address, sizeof look.view.address, "%s", pg_cell(result, 0, "address"));
+    look.lacks_library = *pg_cell(result, 0, "lacks_library") == 't';
     look.seen = (struct marks){0};
+    (void)text_format(look.seen.server, MARK_SIZE, "%s", look.asker.server);
+    (void)text_format(look.seen.preloaded, MARK_SIZE, "%s", pg_cell(result, 0, NOCANCEL_SINCE));
     (void)text_format(look.seen.started, MARK_SIZE, "%s", pg_cell(result, 0, "started"));
     (void)text_format(look.seen.pid, MARK_SIZE, "%s", pg_cell(result, 0, "pid"));
     (void)text_format(look.seen.loaded, MARK_SIZE, "%s", pg_cell(result, 0, "loaded"));

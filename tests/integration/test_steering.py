@@ -59,6 +59,10 @@ def script_logins(site):
             for machine in site.machines]
 
 
+def count_renewals(site):
+    return [machine.run("journalctl -q -u pgregent-agent").count("pools.renewed") for machine in site.machines]
+
+
 def variables(site, event, **others):
     """As the controllers would set them now."""
     status = site.machines[0].status()
@@ -114,12 +118,14 @@ def test_a_switchover_and_a_failover_need_no_script(site):
     old = site.wait_healthy()
     logins = script_logins(site)
     clients = [site.client(pooler=machine) for machine in site.machines]
+    renewals = count_renewals(site)
     site.switch_over(old)
     for client in clients:
         client.wait_write(other_than=old.address)
         assert not client.failures()
 
     old = site.wait_healthy(can_fail_over=True)
+    assert count_renewals(site) == renewals  # One could abort a login to the new primary.
     site.kill_postmaster(old)
     for client in clients:
         client.wait_write(other_than=old.address)
