@@ -7,6 +7,7 @@ import threading
 import time
 
 import django
+import psycopg2
 from django.conf import settings
 from django.core import signals
 from django.db import connection, migrations, models
@@ -49,7 +50,7 @@ def work(items, worker):
         signals.request_started.send(None)
         try:
             say(request(items, worker, 2 * number + worker))
-        except django.db.Error as error:
+        except (django.db.Error, psycopg2.Error) as error:  # iterator() lets the latter through when it closes.
             say(f"error {worker} {error!r}")
         signals.request_finished.send(None)
         if number >= int(os.environ["BURST"]):
