@@ -24,8 +24,8 @@ AREAS = {
     "failover": Area(
         "controller/core/* controller/act/* cluster/* jepsen/*",
         """conditions executor/* test_campaigns test_adoption test_backlog test_decisions test_delegation test_failover*
-        test_operations test_production test_recovery test_replication test_restored_hosts test_skipped_checkpoint
-        test_unknown_ground guides/test_operations_guide guides/test_switchover_guide"""),
+        test_operations test_ordinary_role test_production test_recovery test_replication test_restored_hosts
+        test_skipped_checkpoint test_unknown_ground guides/test_operations_guide guides/test_switchover_guide"""),
     "detection": Area(
         "health/* controller/reconcilers/fitness/* controller/reconcilers/impostors/* agent/health/* agent/data/*",
         """test_detection test_disks test_half_working test_heavy test_impaired test_outages test_rest test_slowness
@@ -44,7 +44,7 @@ AREAS = {
         test_nocancel test_outages test_ports test_vip guides/test_clients_guide guides/test_vip_guide"""),
     "poolers": Area(
         "agent/pooler/* setup/pooler/* hooks/* controller/reconcilers/reads/*",
-        """hooks/* systems/test_p* test_many_clients test_pooled_route test_reads test_steering
+        """hooks/* systems/test_p* test_drivers test_fips test_many_clients test_pooled_route test_reads test_steering
         guides/test_load_balancer_guide guides/test_read_replicas_guide"""),
     "repair": Area(
         "agent agent/server/* agent/repair/* agent/discarded/* agent/worker/* hooks/scripts/ssh-node*",
