@@ -224,6 +224,8 @@ const json_t *find_by(const json_t *array, const char *name, const char *text);
 bool is_interactive(const struct cli *cli);
 /* If interactive, says what is about to happen and asks. */
 int confirm(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* The same for a step that deletes data or discards commits. Without a terminal only --yes lets it go on. */
+int confirm_loss(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Asks even without a terminal. */
 int ask_to_continue(void);
 /* The same question, where a no is not an error. */

@@ -1,4 +1,4 @@
-/* Questions before a destructive command. Scripts have no terminal, and are not asked. */
+/* Questions before a command changes something. Scripts have no terminal, and need --yes only for a loss. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -50,5 +50,29 @@ int confirm(const struct cli *cli, const char *format, ...)
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
     say_in(stderr, COLOR_NONE, "%s\n", text);
+    return ask_to_continue();
+}
+
+int confirm_loss(const struct cli *cli, const char *format, ...)
+{
+    char loss[2048];
+    va_list args;
+    if (cli->options[OPTION_YES] != NULL) {
+        return EXIT_DONE;
+    }
+    va_start(args, format);
+    (void)vsnprintf(loss, sizeof loss, format, args);
+    va_end(args);
+    if (!is_interactive(cli)) {
+        /* Standard input stays unread: it may be a script, or never end. */
+        return complain_of(
+            EXIT_REFUSED,
+            PROBLEM(.code = "not_confirmed",
+                    .message = "not confirmed, and there is no terminal to ask on; nothing was changed",
+                    .detail = loss,
+                    .hint = "To accept that, run the command again with --yes. To be asked, run it on a "
+                            "terminal, as with \"ssh -t\"."));
+    }
+    say_in(stderr, COLOR_NONE, "%s\n", loss);
     return ask_to_continue();
 }
