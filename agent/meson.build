@@ -1,7 +1,7 @@
-agent_sources = files('activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c', 'lock.c',
-  'postmaster.c', 'local_pooler.c', 'settings.c', 'trial.c')
-foreach directory : ['backup', 'barrier', 'configure', 'data', 'discarded', 'health', 'nocancel', 'pooler', 'process',
-    'repair', 'repository', 'routing', 'server', 'supervisor', 'upgrade', 'wal', 'worker']
+agent_sources = files('activity.c', 'anchor.c', 'answer.c', 'asker.c', 'config.c', 'declared.c', 'files.c',
+  'kept_list.c', 'lock.c', 'postmaster.c', 'local_pooler.c', 'settings.c', 'trial.c')
+foreach directory : ['backup', 'barrier', 'configure', 'data', 'deletion', 'discarded', 'health', 'nocancel',
+    'pooler', 'process', 'repair', 'repository', 'routing', 'server', 'supervisor', 'upgrade', 'wal', 'worker']
   subdir(directory)
 endforeach
 

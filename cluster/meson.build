@@ -22,5 +22,6 @@ repository = static_library('repository', 'repository.c', 'promotion.c', depende
 repository_dep = declare_dependency(link_with: repository, dependencies: net_dep)
 
 # What the agent and the set-up commands both check of a server's files.
-server_files = static_library('server_files', 'copy_obstacles.c', 'server_programs.c', dependencies: base_dep)
+server_files = static_library('server_files', 'copy_obstacles.c', 'live_data.c', 'server_programs.c',
+  dependencies: base_dep)
 server_files_dep = declare_dependency(link_with: server_files, dependencies: base_dep)

@@ -24,6 +24,8 @@
 
 #define AGENT_UPGRADE "upgrade"
 
+#define UPGRADE_STATE_FILE "upgrade.json" /* In the agent's state_dir. */
+
 #define ROLE_PRIMARY "primary"
 #define ROLE_LINKED  "linked"
 #define ROLE_KEPT    "kept"   /* It stays on the old release, as the way back. */

@@ -224,7 +224,7 @@ static void room(struct job *job)
 static void release(struct job *job)
 {
     job_answer(job); /* It may take minutes. */
-    aside_release_kept(job, (uint32_t)json_count_at(job->arguments, "only"));
+    aside_release(job, KEPT_BY_RESTORE, (uint32_t)json_count_at(job->arguments, "only"));
 }
 
 /* --- Tasks */

@@ -17,6 +17,7 @@
 #include "agent/backup/seek.h"
 #include "agent/backup/task.h"
 #include "agent/data/aside.h"
+#include "agent/deletion/deletion.h"
 #include "agent/repair/clone.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
@@ -146,7 +147,7 @@ static void surrender(struct job *job, const struct scratch *scratch)
                         path_sync(scratch->home),
                     "move", kept);
     }
-    aside_release_kept(job, epoch);
+    aside_release(job, KEPT_BY_RESTORE, epoch);
 }
 
 /* --- Installing it */
@@ -237,7 +238,8 @@ void verb_restore(struct job *job)
         }
         aside_keep_data(job, epoch);
         journal_make_directory(job);
-        job_require(job, !journal_has_server(job) && tree_remove(new), "clear", job->data);
+        job_require(job, !journal_has_server(job), "clear", job->data);
+        deletion_remove_directory(job, new);
         journal_write(job, JOURNAL_DAMAGED);
         job_require(job, rename(scratch.data, new) == 0 && path_sync(job->work) && path_sync(scratch.home),
                     "move", scratch.data);

@@ -12,6 +12,7 @@
 #include "agent/backup/task.h"
 #include "agent/data/aside.h"
 #include "agent/data/places.h"
+#include "agent/deletion/deletion.h"
 #include "agent/postmaster.h"
 #include "agent/repair/inventory.h"
 #include "agent/server/server.h"
@@ -83,7 +84,7 @@ void scratch_remove(struct job *job, const struct scratch *scratch)
         scratch_halt(job, scratch);
         remove_marks(job, scratch);
         aside_remove(job, scratch->data);
-        job_require(job, tree_remove(scratch->home), "remove", scratch->home);
+        deletion_remove_directory(job, scratch->home);
     }
 }
 

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/data/places.h"
+#include "agent/deletion/deletion.h"
 #include "agent/postmaster.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
@@ -17,9 +18,7 @@
 #include "agent/settings.h"
 #include "base/json_each.h"
 
-#define KEPT_PREFIX "/before-restore-"
-
-enum { FIRST_PORT = 15432, LOOK_EVERY_MS = 20, QUIT_LOOKS = 250 };
+enum { FIRST_PORT = 15432, KEPT_PORT = 15442, LOOK_EVERY_MS = 20, QUIT_LOOKS = 250 };
 
 char *aside_make_directory(struct job *job, char ret_path[PATH_MAX])
 {
@@ -101,6 +100,7 @@ void aside_configure(struct job *job, const char *directory, const char *more)
 {
     char *text = NULL;
     size_t length = 0;
+    const bool is_kept = contains_any(directory, ARGUMENTS(KEPT_BY_RESTORE, KEPT_BY_FAILOVER));
     FILE *out = open_memstream(&text, &length);
     job_require(job, out != NULL, "configure", directory);
     (void)fputs(
@@ -113,7 +113,7 @@ void aside_configure(struct job *job, const char *directory, const char *more)
     copy_limits(job, out, directory);
     inherit(job, out, "shared_preload_libraries");
     inherit(job, out, "timezone");
-    choose_socket(job, out, FIRST_PORT + (strstr(directory, KEPT_PREFIX) != NULL ? 10 : 0));
+    choose_socket(job, out, is_kept ? KEPT_PORT : FIRST_PORT);
     (void)fputs(more, out);
     job_require(job, fclose(out) == 0, "configure", directory);
     put(job, directory, AUTO_CONF, "");
@@ -145,30 +145,19 @@ void aside_remove(struct job *job, const char *directory)
 {
     aside_stop(job, directory);
     places_clear(job, directory);
-    job_require(job, tree_remove(directory), "remove", directory);
+    deletion_remove_directory(job, directory);
 }
 
-/* --- The data from before a restore */
+/* --- Kept data */
 
 json_t *aside_list_kept(const struct agent_config *config)
 {
-    char *text = file_load(TEXT("%s/" KEPT_LIST, config->state_dir)), *rest = NULL;
-    json_t *paths = json_array();
-    for (const char *line = text == NULL ? NULL : strtok_r(text, "\n", &rest); line != NULL;
-         line = strtok_r(NULL, "\n", &rest)) {
-        (void)json_array_append_new(paths, json_string(line));
-    }
-    free(text);
-    return paths;
+    return kept_list_read(config->state_dir, KEPT_BY_RESTORE);
 }
 
 static void note_kept(struct job *job, const char *kept)
 {
-    char text[PATH_MAX];
-    const char *list = TEXT("%s/" KEPT_LIST, job->config->state_dir);
-    if (strstr(file_head(list, text, sizeof text), TEXT("%s\n", kept)) == NULL) {
-        job_require(job, file_replace(list, TEXT("%s%s\n", text, kept), true), "write", list);
-    }
+    job_require(job, kept_list_add(job->config->state_dir, kept), "list", kept);
 }
 
 /* A clone learns from old/ on which disks the node has its WAL and tablespaces. It clears the places that those links
@@ -178,7 +167,8 @@ static void leave_links(struct job *job, const char *kept, const char *old)
     struct names links;
     char place[PATH_MAX], version[16];
     const char *spaces = TEXT("%s/pg_tblspc", old);
-    job_require(job, tree_remove(old) && mkdir(old, 0700) == 0 && mkdir(spaces, 0700) == 0, "create", old);
+    deletion_remove_directory(job, old);
+    job_require(job, mkdir(old, 0700) == 0 && mkdir(spaces, 0700) == 0, "create", old);
     places_list_links(kept, &links);
     for (size_t i = 0; i < links.n; i++) {
         const char *link = TEXT("%s/%s", old, links.list[i]);
@@ -191,24 +181,28 @@ static void leave_links(struct job *job, const char *kept, const char *old)
     put(job, old, "PG_VERSION", file_head(TEXT("%s/PG_VERSION", kept), version, sizeof version));
 }
 
+char *aside_number_name(const char *path, char ret_path[PATH_MAX])
+{
+    (void)text_format(ret_path, PATH_MAX, "%s", path);
+    for (unsigned number = 1; path_exists(ret_path); number++) {
+        (void)text_format(ret_path, PATH_MAX, "%s.%u", path, number);
+    }
+    return ret_path;
+}
+
 /* A restore that was given up has begun no epoch, so the next one asks for the same name. */
 void aside_free_name(struct job *job, uint32_t epoch)
 {
-    char directory[PATH_MAX], numbered[PATH_MAX];
-    const char *kept = TEXT("%s" KEPT_PREFIX "%u", aside_make_directory(job, directory), epoch),
-               *other = kept;
-    for (unsigned number = 1; path_exists(other); number++) {
-        other = text_format(numbered, sizeof numbered, "%s.%u", kept, number);
-    }
-    if (other != kept) {
-        note_kept(job, other);
-        job_require(job, rename(kept, other) == 0 && path_sync(directory), "move", kept);
+    char kept[PATH_MAX], other[PATH_MAX];
+    if (path_exists(aside_name_kept(job, epoch, kept))) {
+        note_kept(job, aside_number_name(kept, other));
+        job_require(job, rename(kept, other) == 0 && path_sync(dirname(other)), "move", kept);
     }
 }
 
 char *aside_name_kept(struct job *job, uint32_t epoch, char ret_path[PATH_MAX])
 {
-    text_append(aside_make_directory(job, ret_path), PATH_MAX, KEPT_PREFIX "%u", epoch);
+    text_append(aside_make_directory(job, ret_path), PATH_MAX, KEPT_BY_RESTORE "%u", epoch);
     return ret_path;
 }
 
@@ -217,10 +211,9 @@ bool aside_has_kept(struct job *job, uint32_t epoch)
     return path_exists(aside_name_kept(job, epoch, (char[PATH_MAX]){0}));
 }
 
-void aside_keep_data(struct job *job, uint32_t epoch)
+void aside_keep_as(struct job *job, const char *kept)
 {
-    char directory[PATH_MAX];
-    const char *kept = TEXT("%s" KEPT_PREFIX "%u", aside_make_directory(job, directory), epoch);
+    char version[16];
     const char *old = TEXT("%s/old", job->work);
     if (journal_has_server(job) && !path_exists(kept)) {
         places_require_movable(job);
@@ -231,13 +224,15 @@ void aside_keep_data(struct job *job, uint32_t epoch)
     }
     if (!journal_has_server(job) && !path_exists(kept) && path_exists(TEXT("%s/base", old))) {
         note_kept(job, kept);
-        job_require(job, rename(old, kept) == 0 && path_sync(directory) && path_sync(job->work), "move", old);
-        job_say(job, "the data from before the restore is kept in %s", kept);
+        job_require(job,
+                    rename(old, kept) == 0 && path_sync(dirname(TEXT("%s", kept))) && path_sync(job->work),
+                    "move", old);
+        job_say(job, "the former data is kept in %s", kept);
         job_step(job, "aside.kept");
     }
     if (!journal_has_server(job) && path_exists(kept) && !path_exists(TEXT("%s/PG_VERSION", old))) {
-        node_set_version(job,
-                         (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", kept), directory, 16), NULL, 10));
+        (void)file_head(TEXT("%s/PG_VERSION", kept), version, sizeof version);
+        node_set_version(job, (unsigned)strtoul(version, NULL, 10));
         job_require(job, tree_remove(TEXT("%s/standby.signal", kept)), "change", kept);
         aside_configure(job, kept, "");
         leave_links(job, kept, old);
@@ -247,20 +242,25 @@ void aside_keep_data(struct job *job, uint32_t epoch)
     }
 }
 
-void aside_release_kept(struct job *job, uint32_t epoch)
+void aside_keep_data(struct job *job, uint32_t epoch)
 {
-    char others[PATH_MAX] = "";
-    const char *list = TEXT("%s/" KEPT_LIST, job->config->state_dir);
-    json_t *paths = aside_list_kept(job->config);
+    char kept[PATH_MAX];
+    aside_keep_as(job, aside_name_kept(job, epoch, kept));
+}
+
+void aside_release(struct job *job, const char *kind, uint32_t epoch)
+{
+    json_t *paths = kept_list_read(job->config->state_dir, kind);
     JSON_EACH (item, paths) {
         const char *path = json_string_value(item);
-        if (epoch != 0 && !ends_with(path, TEXT(KEPT_PREFIX "%u", epoch))) {
-            text_append(others, sizeof others, "%s\n", path);
-        } else if (strstr(path, KEPT_PREFIX) != NULL && path_exists(path)) {
+        if (epoch != 0 && !ends_with(path, TEXT("%s%u", kind, epoch))) {
+            continue;
+        }
+        if (path_exists(path)) {
             aside_remove(job, path);
             job_say(job, "deleted %s", path);
         }
+        job_require(job, kept_list_remove(job->config->state_dir, path), "unlist", path);
     }
     json_decref(paths);
-    job_require(job, *others != '\0' ? file_replace(list, others, true) : tree_remove(list), "write", list);
 }

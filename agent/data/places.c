@@ -12,6 +12,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agent/deletion/deletion.h"
 #include "agent/server/journal.h"
 #include "agent/worker/program.h"
 
@@ -170,45 +171,49 @@ void places_list_links(const char *directory, struct names *ret_links)
     names_release(&spaces);
 }
 
-/* An operator who repaired the node by hand may have given the place to the present server. */
-static bool is_in_use(const struct job *job, const char *place)
-{
-    struct names links;
-    bool found = false;
-    places_list_links(job->data, &links);
-    for (size_t i = 0; i < links.n; i++) {
-        found |= path_is_same(place, TEXT("%s/%s", job->data, links.list[i]));
-    }
-    names_release(&links);
-    return found;
-}
-
+/* An operator who repaired the node by hand may have given a place to the present server. */
 void places_forget(struct job *job, bool removes)
 {
     struct names places;
+    struct live_data live;
     read_places(job, &places);
-    for (size_t i = 0; removes && i < places.n; i++) {
-        job_require(job, is_in_use(job, places.list[i]) || tree_remove(places.list[i]), "remove",
-                    places.list[i]);
+    if (removes && places.n > 0) {
+        deletion_begin(job, "", &live);
+        for (size_t i = 0; i < places.n; i++) {
+            deletion_remove_unless_live(job, &live, places.list[i]);
+        }
+        live_data_release(&live);
     }
     names_release(&places);
     job_require(job, tree_remove(TEXT("%s/places", job->work)), "clean", job->work);
 }
 
-/* The disk may hold other files too, among them the places of the clone. */
-void places_clear_place(struct job *job, const char *place)
+/* Kept data may be from before a major upgrade. */
+static unsigned find_version(const struct job *job, const char *directory)
 {
-    const char *const prefixes[] = {
-        TEXT("PG_%u_", job->version), "0000", "RECOVERY", "xlogtemp", "archive_status", "summaries"};
+    char text[16];
+    const unsigned version =
+        (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", directory), text, sizeof text), NULL, 10);
+    return version != 0 ? version : job->version;
+}
+
+/* The disk may hold other files too, among them the places of the clone. */
+void places_clear_place(struct job *job, const char *directory, const char *link, const char *place)
+{
+    const char *prefix = TEXT("PG_%u_", find_version(job, directory));
+    const bool is_wal = strcmp(link, "pg_wal") == 0;
     struct names names;
+    struct live_data live;
+    deletion_begin(job, directory, &live);
     (void)directory_list(place, &names);
     for (size_t i = 0; i < names.n; i++) {
-        for (size_t p = 0; p < sizeof prefixes / sizeof prefixes[0]; p++) {
-            const char *path = TEXT("%s/%s", place, names.list[i]);
-            job_require(job, !starts_with(names.list[i], prefixes[p]) || tree_remove(path), "remove", path);
+        const char *name = names.list[i];
+        if (is_wal ? live_data_is_wal_name(name) : starts_with(name, prefix)) {
+            deletion_remove_unless_live(job, &live, TEXT("%s/%s", place, name));
         }
     }
     names_release(&names);
+    live_data_release(&live);
     if (starts_with(strrchr(place, '/'), PLACE_PREFIX)) {
         (void)rmdir(place);
     }
@@ -217,8 +222,8 @@ void places_clear_place(struct job *job, const char *place)
 void places_clear_link(struct job *job, const char *directory, const char *link)
 {
     char place[PATH_MAX];
-    if (link_read(directory, link, place) && !is_in_use(job, place)) {
-        places_clear_place(job, place);
+    if (link_read(directory, link, place)) {
+        places_clear_place(job, directory, link, place);
     }
 }
 

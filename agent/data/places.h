@@ -41,8 +41,8 @@ void places_forget(struct job *job, bool removes);
 /* Removes what the server in @directory, such as old/, has on other disks. Its links stay. */
 void places_clear(struct job *job, const char *directory);
 void places_clear_link(struct job *job, const char *directory, const char *link);
-/* The WAL in @place, and the tablespace of job->version. */
-void places_clear_place(struct job *job, const char *place);
+/* The same for a @link that would lead to @place, but may not exist. */
+void places_clear_place(struct job *job, const char *directory, const char *link, const char *place);
 
 /* Creates or replaces the @link, a path in WORK_DIRECTORY. */
 void places_set_link(struct job *job, const char *link, const char *place);

@@ -13,6 +13,7 @@
 
 #include "agent/data/aside.h"
 #include "agent/data/places.h"
+#include "agent/deletion/deletion.h"
 #include "agent/discarded/discard.h"
 #include "agent/lock.h"
 #include "agent/repair/backoff.h"
@@ -89,24 +90,24 @@ static bool has_usable_copy(struct job *job, struct primary *primary)
 
 /* --- Removing */
 
-static void remove_entry(struct job *job, const char *name)
+static void remove_file(struct job *job, const char *name)
 {
     const char *path = TEXT("%s/%s", job->work, name);
-    job_require(job, tree_remove(path), "remove", path);
+    job_require(job, unlink(path) == 0 || errno == ENOENT, "remove", path);
 }
 
 /* The mark goes first: a half-removed copy must not pass for a complete one. */
 static void remove_copy(struct job *job)
 {
     if (path_exists(job->work)) {
-        remove_entry(job, "copy");
+        remove_file(job, "copy");
         job_require(job, path_sync(job->work), "sync", job->work);
         places_forget(job, path_exists(TEXT("%s/new", job->work))); /* Otherwise they are the server's now. */
-        remove_entry(job, "new");
-        remove_entry(job, "copy.new");
-        remove_entry(job, SOURCE_CONF);
-        remove_entry(job, BACKUP_CONF);
-        remove_entry(job, SPARE_SEGMENT);
+        deletion_remove_directory(job, TEXT("%s/new", job->work));
+        remove_file(job, "copy.new");
+        remove_file(job, SOURCE_CONF);
+        remove_file(job, BACKUP_CONF);
+        remove_file(job, SPARE_SEGMENT);
         (void)rmdir(job->work);
     }
 }
@@ -115,7 +116,7 @@ void clone_remove_leftovers(struct job *job)
 {
     remove_copy(job);
     places_clear(job, TEXT("%s/old", job->work));
-    remove_entry(job, "old");
+    deletion_remove_directory(job, TEXT("%s/old", job->work));
     journal_write(job, JOURNAL_NONE);
 }
 
@@ -153,18 +154,21 @@ static void give_up_old_data(struct job *job)
 static void discard_old_data(struct job *job)
 {
     struct names names;
+    struct live_data live;
     give_up_old_data(job);
     job_say(job, "deleting the old data to make room for the clone");
     job_step(job, "clone.discarding");
     places_clear(job, TEXT("%s/old", job->work));
+    deletion_begin(job, job->place, &live);
     (void)directory_list(job->place, &names);
     for (size_t i = 0; i < names.n; i++) {
         const char *name = names.list[i];
         if (strcmp(name, "PG_VERSION") != 0 && strcmp(name, "pg_tblspc") != 0 &&
             !path_is_link(TEXT("%s/%s", job->place, name))) {
-            remove_entry(job, TEXT("old/%s", name));
+            deletion_remove(job, &live, TEXT("%s/old/%s", job->work, name));
         }
     }
+    live_data_release(&live);
     names_release(&names);
 }
 

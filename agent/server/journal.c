@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/deletion/deletion.h"
 #include "agent/postmaster.h"
 #include "agent/server/own_files.h"
 #include "agent/server/server.h"
@@ -58,8 +59,14 @@ bool journal_has_server(const struct job *job)
 void journal_list_own_files(const struct job *job, struct names *ret_own)
 {
     struct names options = {0};
+    struct live_data live;
     options_add_last(job->config, job->data, &options);
     own_files_list(job->data, options_config_file(&options), ret_own);
+    /* A tablespace or the WAL may be inside the data directory, and its link would not follow a move. */
+    deletion_begin(job, "", &live);
+    own_files_add(job->data, &live.trees, ret_own);
+    own_files_add(job->data, &live.wal, ret_own);
+    live_data_release(&live);
     names_release(&options);
 }
 
@@ -208,11 +215,13 @@ void journal_begin_empty(struct job *job)
 static void remove_own_files(struct job *job, const char *directory)
 {
     struct names own;
+    struct live_data live;
     journal_list_own_files(job, &own);
+    deletion_begin(job, directory, &live);
     for (size_t i = 0; i < own.n; i++) {
-        const char *path = TEXT("%s/%s", directory, own.list[i]);
-        job_require(job, tree_remove(path), "remove", path);
+        deletion_remove(job, &live, TEXT("%s/%s", directory, own.list[i]));
     }
+    live_data_release(&live);
     names_release(&own);
 }
 

@@ -171,6 +171,19 @@ void own_files_list(const char *data, const char *config_file, struct names *ret
     names_release(&search.visited);
 }
 
+void own_files_add(const char *data, const struct names *paths, struct names *own)
+{
+    struct search search = {.data = data, .own = own};
+    for (size_t i = 0; i < paths->n; i++) {
+        keep_path(&search, paths->list[i]);
+    }
+}
+
+bool own_files_is_reserved(const char *name)
+{
+    return words_find(reserved, name) >= 0;
+}
+
 void own_files_list_configuration(const char *data, const char *config_file, bool has_rules,
                                   struct names *ret_paths)
 {

@@ -382,7 +382,7 @@ bool upgrade_serves_clone(struct job *job)
                                 .hint = "To replace it, run \"pgregent upgrade --finish\"."));
     }
     if (!state_has("is_linked")) {
-        side_remove(job, NEW, true);
+        side_empty(job, NEW);
     }
     if (!state_has("mark")) {
         side_switch(job, NEW);

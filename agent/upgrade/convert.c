@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "agent/data/aside.h"
+#include "agent/deletion/deletion.h"
 #include "agent/postmaster.h"
 #include "agent/settings.h"
 #include "agent/upgrade/internal.h"
@@ -158,7 +159,7 @@ void convert_clean(struct job *job)
     stop_cleanly(job, side_text(NEW, "data_dir"));
     aside_stop(job, TEXT("%s/" OLD, name_rehearsal(job, home)));
     aside_stop(job, TEXT("%s/" NEW, home));
-    job_require(job, tree_remove(home), "remove", home);
+    deletion_remove_directory(job, home);
     *strrchr(home, '/') = '\0';
     (void)rmdir(home);
 }

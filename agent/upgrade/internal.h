@@ -57,8 +57,6 @@ const char *side_in_use(void);
 json_t *side_ask_root(struct job *job, const char *action, unsigned version);
 /* Makes it the server that the agent manages, and that starts at a boot. Aims @job at it. */
 void side_switch(struct job *job, const char *side);
-/* Deletes its data on all disks. Unless it @keeps_configuration, that goes too. */
-void side_remove(struct job *job, const char *side, bool keeps_configuration);
 
 /* @hint may be NULL. */
 _Noreturn void upgrade_refuse(struct job *job, const char *message, const char *detail, const char *hint);
@@ -69,6 +67,13 @@ void upgrade_run(struct job *job, struct program *program, const char *failure);
 PGresult *upgrade_ask(struct job *job, const char *database, const char *sql);
 /* Adds the first column of the rows from all databases to @found, as keys. The value is one of those databases. */
 void upgrade_ask_all(struct job *job, const char *sql, json_t *found);
+
+/* --- removal.c */
+
+/* Deletes the data of that @side on all disks, as before a clone. */
+void side_empty(struct job *job, const char *side);
+/* Deletes its configuration too, but leaves what an operator has put into its directories. */
+void side_remove(struct job *job, const char *side);
 
 /* --- configuration.c */
 

@@ -6,17 +6,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/data/places.h"
 #include "agent/lock.h"
-#include "agent/server/journal.h"
 #include "agent/upgrade/internal.h"
 #include "agent/worker/local.h"
 #include "agent/worker/root.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"
 
-#define STATE_PATH(job) TEXT("%s/upgrade.json", (job)->config->state_dir)
-#define DEBIAN_CONFIG   "/etc/postgresql/"
+#define STATE_PATH(job) TEXT("%s/" UPGRADE_STATE_FILE, (job)->config->state_dir)
 
 json_t *upgrade_state;
 static struct agent_config aimed;
@@ -153,55 +150,6 @@ void side_switch(struct job *job, const char *side)
     }
     in_use = is_new ? NEW : OLD;
     side_aim(job, side);
-}
-
-static void clear_other_disks(struct job *job, const char *side)
-{
-    struct names links;
-    char place[PATH_MAX];
-    /* pg_upgrade makes the directory of a tablespace before its link. */
-    for (const char *const *each = ARGUMENTS(OLD, NEW); *each != NULL; each++) {
-        places_list_links(side_text(*each, "data_dir"), &links);
-        for (size_t i = 0; i < links.n; i++) {
-            if ((strcmp(*each, side) == 0 || strcmp(links.list[i], "pg_wal") != 0) &&
-                link_read(side_text(*each, "data_dir"), links.list[i], place)) {
-                places_clear_place(job, place);
-            }
-        }
-        names_release(&links);
-    }
-    if (strcmp(side, NEW) == 0 && state_has("wal")) {
-        places_clear_place(job, json_text_at(upgrade_state, "wal"));
-    }
-}
-
-void side_remove(struct job *job, const char *side, bool keeps_configuration)
-{
-    struct names own = {0}, entries;
-    const char *other = TEXT("%s/", side_text(strcmp(side, OLD) == 0 ? NEW : OLD, "data_dir"));
-    side_aim(job, side);
-    if (keeps_configuration) {
-        journal_list_own_files(job, &own);
-    }
-    job_require(job, tree_remove(TEXT("%s/PG_VERSION", job->data)), "clear", job->data);
-    clear_other_disks(job, side);
-    (void)directory_list(job->data, &entries);
-    for (size_t i = 0; i < entries.n; i++) {
-        const char *path = TEXT("%s/%s", job->config->data_dir, entries.list[i]);
-        job_require(job,
-                    starts_with(other, TEXT("%s/", path)) || names_have(&own, entries.list[i]) ||
-                        strcmp(entries.list[i], "lost+found") == 0 || tree_remove(path),
-                    "remove", path);
-    }
-    if (!keeps_configuration && starts_with(job->config->config_file, DEBIAN_CONFIG)) {
-        char *directory = dirname(TEXT("%s", job->config->config_file));
-        job_require(job, tree_remove(directory), "remove", directory);
-        (void)rmdir(dirname(directory));
-        (void)rmdir(job->data); /* That of an RPM belongs to the package. */
-    }
-    names_release(&entries);
-    names_release(&own);
-    side_aim(job, in_use);
 }
 
 /* --- Programs and queries */

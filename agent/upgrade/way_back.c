@@ -56,13 +56,13 @@ static void revert(struct job *job)
         if (strcmp(side_in_use(), NEW) == 0) {
             server_stop_immediately(job);
         }
-        side_remove(job, OLD, true);
+        side_empty(job, OLD);
         (void)unlink(TEXT("%s/postmaster.opts", side_text(OLD, "data_dir")));
         side_switch(job, OLD);
     }
     const char *data = side_text(NEW, "data_dir");
     if (!path_exists(TEXT("%s/PG_VERSION", data)) || path_exists(TEXT("%s/standby.signal", data))) {
-        side_remove(job, NEW, false);
+        side_remove(job, NEW);
     }
     state_note(job, json_pack("{s:b, s:b}", "is_reverted", true, "is_stopped", false));
     json_decref(side_ask_root(job, "reload", 0));
@@ -121,7 +121,7 @@ void upgrade_finish(struct job *job)
     hold_end(job);
     if (state_has("is_undone")) {
         if (!state_has("is_stopped")) {
-            side_remove(job, NEW, false);
+            side_remove(job, NEW);
             json_decref(side_ask_root(job, "finish", 0));
             state_end(job, json_count_at(upgrade_state, "id"));
         }
@@ -136,7 +136,7 @@ void upgrade_finish(struct job *job)
         side_switch(job, NEW);
         lock_release();
     }
-    side_remove(job, OLD, false);
+    side_remove(job, OLD);
     json_decref(side_ask_root(job, "finish", 0));
     state_load(job);
     state_note(job, json_pack("{s:b}", "is_finished", true));

@@ -136,7 +136,7 @@ int container_discard_server(struct error *err)
     setup_init(&setup);
     int rv = locate_first_server(&setup, err);
     rv = rv == ERR_OK ? server_stop(&setup, err) : rv;
-    rv = rv == ERR_OK ? tree_remove_as(&setup.postgres, setup.host.data_dir, err) : rv;
+    rv = rv == ERR_OK ? data_remove_as(&setup.postgres, setup.host.data_dir, setup.host.data_dir, err) : rv;
     return rv == ERR_OK ? container_keep_server(err) : rv;
 }
 

@@ -19,6 +19,7 @@
 
 #include "base/container.h"
 #include "base/failpoint.h"
+#include "cluster/live_data.h"
 #include "setup/host/install_paths.h"
 #include "setup/host/text.h"
 
@@ -358,6 +359,17 @@ int drop_in_remove(const char *path, struct error *err)
     int rv = file_remove(path, err);
     (void)rmdir(path_parent(path));
     return rv;
+}
+
+int data_remove_as(const struct account *user, const char *owner, const char *path, struct error *err)
+{
+    struct live_data live;
+    char why[PHRASE_SIZE];
+    live_data_open(&live, owner);
+    const bool is_live = live_data_find_conflict(&live, path, why) != NULL;
+    live_data_release(&live);
+    return is_live ? error_report(err, ERR_REFUSED, LIVE_DATA_PROBLEM(path, why))
+                   : tree_remove_as(user, path, err);
 }
 
 int tree_remove_as(const struct account *user, const char *path, struct error *err)

@@ -64,6 +64,8 @@ int file_remove(const char *path, struct error *err);
 int drop_in_remove(const char *path, struct error *err);
 /* As @user, and without entering another file system. */
 int tree_remove_as(const struct account *user, const char *path, struct error *err);
+/* The same for files of the server in @owner, unless there is live data among them (cluster/live_data.h). */
+int data_remove_as(const struct account *user, const char *owner, const char *path, struct error *err);
 /* @path, or else the first of PATH.2, PATH.3 and so on, that does not exist. */
 const char *path_find_free(const char *path);
 /* A path under which this process alone can read @text; nothing reaches a disk. NULL on failure. */

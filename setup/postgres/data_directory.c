@@ -55,7 +55,7 @@ static int handle_entries(const struct setup *setup, const char *target, struct 
         const char *path = text_printf("%s/%s", setup->host.data_dir, *name);
         if (strcmp(*name, "lost+found") != 0) {
             rv = target == NULL
-                     ? tree_remove_as(&setup->postgres, path, err)
+                     ? data_remove_as(&setup->postgres, setup->host.data_dir, path, err)
                      : account_run(&setup->postgres, ARGUMENTS("cp", "-a", "--", path, target), NULL, err);
         }
     }
@@ -100,7 +100,7 @@ const struct step aside_step = {"aside", plan_aside, run_aside, false};
 int data_directory_prepare(const struct setup *setup, struct error *err)
 {
     int rv = directory_make_for(&setup->postgres, setup->host.data_dir, err);
-    rv = rv == ERR_OK ? tree_remove_as(&setup->postgres, inside(setup, OLD_STAGING), err) : rv;
+    rv = rv == ERR_OK ? data_remove_as(&setup->postgres, "", inside(setup, OLD_STAGING), err) : rv;
     act_as(&setup->postgres);
     char **name = list_directory(setup->host.data_dir);
     act_as(&root_account);
@@ -176,7 +176,7 @@ static int run_unpack(struct setup *setup, struct error *err)
     rv = rv == ERR_OK ? move_up(setup, copy, "PG_VERSION", err) : rv;
     rv = rv == ERR_OK ? directory_sync(setup->host.data_dir, err) : rv;
     act_as(&root_account);
-    return rv == ERR_OK ? tree_remove_as(&setup->postgres, is_old ? copy : path_parent(copy), err) : rv;
+    return rv == ERR_OK ? data_remove_as(&setup->postgres, "", is_old ? copy : path_parent(copy), err) : rv;
 }
 
 const struct step unpack_step = {"unpack", plan_unpack, run_unpack, false};

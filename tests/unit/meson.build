@@ -80,6 +80,7 @@ test('calls', find_program('test_calls.py'), suite: 'unit')
 test('command_reference', find_program('../../tools/command_reference.py'),
   args: ['--check', meson.project_build_root()], depends: [pgregent, pgregentd, pgregent_agent, pgregent_vip], suite: 'unit',
   timeout: 240)
+test('deletions', find_program('test_deletions.py'), suite: 'unit')
 test('layers', find_program('test_layers.py'), suite: 'unit')
 test('reference', find_program('../../tools/reference.py'), args: ['--check', meson.project_build_root()],
   depends: executable('reference_facts', 'reference_facts.c', dependencies: api_dep), suite: 'unit', timeout: 240)

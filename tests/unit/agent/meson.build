@@ -1,5 +1,5 @@
-foreach name : ['answer', 'declared', 'discard', 'files', 'guard', 'held_slots', 'pool_lists', 'repair', 'routing',
-    'pool_rules', 'pool_sizes', 'supervisor', 'throughput',
+foreach name : ['answer', 'declared', 'discard', 'files', 'guard', 'held_slots', 'live_data', 'pool_lists', 'repair',
+    'routing', 'pool_rules', 'pool_sizes', 'supervisor', 'throughput',
     'vip', 'waits']
   test('agent_' + name, executable('test_agent_' + name, 'test_' + name + '.c', dependencies: [agent_dep, cmocka],
     c_args: '-DSOURCE_DIRECTORY="@0@"'.format(meson.project_source_root())), suite: 'unit')
