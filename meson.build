@@ -1,5 +1,5 @@
 project('pgregent', 'c',
-  version: '0.5.0',
+  version: '0.6.0',
   meson_version: '>= 1.0.0',
   default_options: [
     'prefix=/usr',      # As in the packages and the documentation.

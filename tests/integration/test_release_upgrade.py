@@ -3,13 +3,13 @@ import re
 
 import pytest
 
-from lab.backups import REFUSED, BackedUp, now
+from lab.backups import BackedUp, now
 from lab.guides import adapt, blocks, check_output, outputs
 from lab.waits import wait_for
 
-pytestmark = [pytest.mark.on_request, pytest.mark.needs("release-0.4.0"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.on_request, pytest.mark.needs("release-0.5.0"), pytest.mark.timeout(900)]
 
-PAGE, PREVIOUS, FORMAT = "upgrading.md", "0.4.0", 5
+PAGE, PREVIOUS, FORMAT = "upgrading.md", "0.5.0", 6
 
 
 def lose_primary(site, victim, clients):
@@ -47,17 +47,13 @@ def test_it_fails_over_while_releases_are_mixed_and_is_restored_to_before_the_up
 
     # The steps that an operator can forget are named.
     site.wait_status(lambda status: "agent of db1 still runs" in str(status["problems"]), "the old agent is named")
-    assert "agent of db1 is too old" in site.cli(f"restore --to {before} --in-place --yes", expect=REFUSED)
     db1.run("systemctl restart pgregent-agent")
     site.wait_status(lambda status: "agent_outdated" not in str(status["problems"]), "all agents are new")
-    assert "set up by an earlier release" in site.cli("check")
 
     init, join = blocks(PAGE, "3. Update the hosts' configuration")
     for machine, command in (db1, init), (db2, join), (db3, join):
         machine.run(command, typed="y\n")
-    checked = db1.run(*blocks(PAGE, "4. Check the cluster"))
-    assert "pgregent_nocancel is off" in checked and "earlier release" not in checked
-    site.cli("config set pgregent_nocancel.enabled=on")
+    assert "earlier release" not in db1.run(*blocks(PAGE, "4. Check the cluster"))
     for client in clients:
         client.wait_write()
     after = site.take_moment()  # No acknowledged commit is lost.

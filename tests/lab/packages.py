@@ -10,7 +10,7 @@ from lab import postgres
 from lab.controllers import ROOT
 
 # Those that have a package, with their commits.
-RELEASES = {"0.2.0": "6412ec5", "0.3.0": "ab9251a1", "0.4.0": "1d8d5004"}
+RELEASES = {"0.2.0": "6412ec5", "0.3.0": "ab9251a1", "0.4.0": "1d8d5004", "0.5.0": "893a0a0b"}
 SCRIPTS = ("preinst", "postinst", "prerm", "postrm")
 
 

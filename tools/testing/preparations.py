@@ -27,6 +27,7 @@ PREPARATIONS = [
       for version in (*VERSIONS, "17.5")),
     Job("release-0.3.0", ["tools/release", "ab9251a1", "package"], needs_root=True),
     Job("release-0.4.0", ["tools/release", "1d8d5004", "package"], needs_root=True),
+    Job("release-0.5.0", ["tools/release", "893a0a0b", "package"], needs_root=True),
     Job("newest-frontends", ["tools/frontends", "sid"], needs_root=True),
     Job("patroni-4", ["tools/patroni"], needs_root=True),
     Job("s3", ["tools/s3"], unavailable=3, needs_root=True),

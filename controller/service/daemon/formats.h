@@ -19,7 +19,7 @@
 #include "raftlog/raftlog.h"
 
 /* The highest format that this release reads and writes. */
-enum { FORMAT_NEWEST = 5 };
+enum { FORMAT_NEWEST = 6 };
 
 /* The lowest format whose entries the core can write. Below it this release only follows (upgrade.h). */
 enum { FORMAT_OF_CORE = 2 };

@@ -123,6 +123,14 @@ static void test_format_4_is_as_released(void **state)
     free(text);
 }
 
+static void test_format_5_is_as_released(void **state)
+{
+    (void)state;
+    char *text = describe_format(5);
+    golden_expect("release-0.5.0/schema.txt", text);
+    free(text);
+}
+
 enum colour { RED, GREEN, BLUE };
 static const char *const colour_names[] = {"red", "green", "blue", NULL};
 
@@ -187,6 +195,7 @@ int main(void)
         cmocka_unit_test(test_format_2_is_as_released),
         cmocka_unit_test(test_format_3_is_as_released),
         cmocka_unit_test(test_format_4_is_as_released),
+        cmocka_unit_test(test_format_5_is_as_released),
         cmocka_unit_test(test_an_object_needs_the_format_of_what_it_uses),
         cmocka_unit_test(test_more_than_four_frontends_need_format_3),
         cmocka_unit_test(test_a_restore_needs_format_4),
