@@ -23,6 +23,7 @@ enum agent_code {
     AGENT_TRY_LATER = 1,
     AGENT_REFUSED = 2, /* Repeating the request does not help. */
     AGENT_HELD = 256,  /* A repair waits for an operator (rejoin.on_loss). No program can exit with this. */
+    AGENT_HELD_FOR_ROOM = 257, /* Likewise, because the node's data cannot be set aside. */
 };
 
 /* In the result of a refused `rejoin`. False: the refusal does not ask for a clone, as a hook's would. */

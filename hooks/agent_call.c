@@ -216,7 +216,8 @@ static void on_answer(void *data, json_t *answer, const struct error *err)
     }
     const json_t *code = json_object_get(answer, "code");
     if (!json_is_integer(code) || json_integer_value(code) < AGENT_DONE ||
-        (json_integer_value(code) > AGENT_REFUSED && json_integer_value(code) != AGENT_HELD)) {
+        (json_integer_value(code) > AGENT_REFUSED && json_integer_value(code) != AGENT_HELD &&
+         json_integer_value(code) != AGENT_HELD_FOR_ROOM)) {
         abandon(call, ERR_REJECTED, "its answer is malformed");
         return;
     }

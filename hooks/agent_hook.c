@@ -33,6 +33,15 @@ static void put_text(json_t *object, const char *key, const char *text)
     }
 }
 
+static json_t *list_lossless(const struct hook_context *context)
+{
+    json_t *timelines = json_array();
+    for (unsigned i = 0; i < context->n_lossless_timelines; i++) {
+        (void)json_array_append_new(timelines, json_integer(context->lossless_timelines[i]));
+    }
+    return timelines;
+}
+
 static json_t *describe_server(const struct node_spec *node)
 {
     return json_pack("{s:s, s:s, s:i, s:b, s:s, s:i}", "name", node->name, "host", node->host, "port",
@@ -87,12 +96,13 @@ json_t *agent_hook_compose_arguments(const struct hook_context *context, const s
     if (context->rolls_back) {
         (void)json_object_set_new(arguments, "rolls_back", json_true());
     }
-    if (context->may_hold) {
-        json_t *lossless = json_array();
-        for (unsigned i = 0; i < context->n_lossless_timelines; i++) {
-            (void)json_array_append_new(lossless, json_integer(context->lossless_timelines[i]));
-        }
-        (void)json_object_set_new(arguments, "hold", json_pack("{s:o}", "lossless_timelines", lossless));
+    if (context->sets_aside) {
+        (void)json_object_set_new(arguments, "set_aside",
+                                  json_pack("{s:o, s:b}", "lossless_timelines", list_lossless(context),
+                                            "may_hold", context->may_hold));
+    } else if (context->may_hold) {
+        (void)json_object_set_new(arguments, "hold",
+                                  json_pack("{s:o}", "lossless_timelines", list_lossless(context)));
     }
     return arguments;
 }

@@ -13,7 +13,7 @@
 struct hook_context {
     enum hook_event event;
     bool is_preparation; /* The hook is only to prepare for @event: hooks/prepared.h. */
-    const char *news; /* What happened last, in a sentence. */
+    const char *news;    /* What happened last, in a sentence. */
     uint32_t epoch;
     uint64_t recovery_id;
     uint32_t attempt;     /* From 1. */
@@ -36,8 +36,8 @@ struct hook_context {
     const struct node_spec *clone_source;
     bool is_listed;
     uint32_t restored_epoch; /* `reclone`, for agents: keep the data from before that restore. */
-    /* For agents: hold the node if it has commits beyond a fork, unless one of these timelines began there. */
-    bool may_hold;
+    /* For agents: hold the node, or set its data aside, if it has commits beyond a fork, unless one of these timelines began there. */
+    bool may_hold, sets_aside;
     const uint32_t *lossless_timelines;
     unsigned n_lossless_timelines;
     /* `check`: the nodes to verify. Events about one node: all nodes, to tell it from the others. */
@@ -49,7 +49,7 @@ struct hook_context {
     bool may_reroute; /* A periodic `check` may correct a frontend that leads elsewhere than to @primary. */
     bool is_guarded;  /* As in the hook's configuration. */
     bool is_primary_stopping; /* `pause`: its host stops the primary whether or not the switchover goes on. */
-    bool rolls_back;  /* `start`: for a recovery, and not because an operator asked for this server. */
+    bool rolls_back; /* `start`: for a recovery, and not because an operator asked for this server. */
     /* `demote`, and the `check` before a switchover. */
     uint64_t switchover_deadline_ms;
     /* `demote`, for agents: a standby is to take over, and the shutdown is to skip its checkpoint. */

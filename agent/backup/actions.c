@@ -227,6 +227,12 @@ static void release(struct job *job)
     aside_release(job, KEPT_BY_RESTORE, (uint32_t)json_count_at(job->arguments, "only"));
 }
 
+static void release_set_aside(struct job *job)
+{
+    job_answer(job);
+    aside_release(job, KEPT_BY_FAILOVER, 0);
+}
+
 /* --- Tasks */
 
 static const struct kind {
@@ -285,6 +291,7 @@ void verb_backup(struct job *job)
         {"start", start},
         {"clear", clear},
         {"release", release},
+        {"release_set_aside", release_set_aside},
         {"recheck", take_recheck},
         {"final", salvage_find_end},
         {"salvage", salvage_kept},

@@ -155,6 +155,20 @@ uint64_t places_count_free_bytes(const char *directory, struct names *devices)
     return (uint64_t)disk.f_bavail * disk.f_frsize;
 }
 
+uint64_t places_measure_tablespace(const struct job *job, const char *place)
+{
+    struct names names;
+    uint64_t bytes = 0;
+    (void)directory_list(place, &names);
+    for (size_t i = 0; i < names.n; i++) {
+        if (starts_with(names.list[i], TEXT("PG_%u_", job->version))) {
+            bytes += tree_measure(TEXT("%s/%s", place, names.list[i])).allocated_bytes;
+        }
+    }
+    names_release(&names);
+    return bytes;
+}
+
 void places_list_links(const char *directory, struct names *ret_links)
 {
     struct names spaces;

@@ -35,6 +35,9 @@ void places_record(struct job *job, const char *place);
 /* The bytes available on the disk of @directory, which joins the @devices. 0 if it is among them already. */
 uint64_t places_count_free_bytes(const char *directory, struct names *devices);
 
+/* The bytes that the node's server has in the location of a tablespace. */
+uint64_t places_measure_tablespace(const struct job *job, const char *place);
+
 /* Forgets the recorded places, and with @removes also their contents. */
 void places_forget(struct job *job, bool removes);
 

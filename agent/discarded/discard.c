@@ -8,6 +8,7 @@
 #include "agent/discarded/divergence.h"
 #include "agent/discarded/kept.h"
 #include "agent/discarded/relations.h"
+#include "agent/discarded/set_aside.h"
 #include "agent/discarded/tail.h"
 #include "agent/postmaster.h"
 #include "agent/server/journal.h"
@@ -17,6 +18,7 @@
 #include "agent/settings.h"
 #include "base/clock.h"
 #include "base/file.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 
 /* A worker carries out one job. A clone may take hours, and the primary is not asked again after it. */
@@ -150,18 +152,25 @@ static json_t *examine(struct job *job, struct primary *primary)
     return report;
 }
 
-/* --- Holding */
+/* --- Holding, and setting aside */
 
-static bool is_to_be_held(const struct job *job, const json_t *report)
+/* May @report be about commits that were acknowledged? @policy is the request's "hold" or "set_aside". */
+static bool is_at_risk(const json_t *policy, const json_t *report, uint64_t next_timeline)
 {
-    const json_t *hold = json_object_get(job->arguments, "hold");
-    const json_t *lossless = json_object_get(hold, "lossless_timelines");
     bool is_lossless = false;
-    for (size_t i = 0; i < json_array_size(lossless); i++) {
-        is_lossless |= json_equal(json_array_get(lossless, i), json_object_get(report, "next_timeline")) != 0;
+    JSON_EACH (timeline, json_object_get(policy, "lossless_timelines")) {
+        is_lossless |= (uint64_t)json_integer_value(timeline) == next_timeline;
     }
-    return hold != NULL && may_have_commits(report) &&
+    return policy != NULL && may_have_commits(report) &&
            (!is_lossless || json_is_true(json_object_get(report, "own_timeline")));
+}
+
+/* WAL that cannot be read is no reason to keep damaged files, if the last failover has lost nothing. */
+static bool is_worth_keeping(const json_t *policy, const json_t *report)
+{
+    const uint64_t next = json_count_at(report, "next_timeline");
+    const bool is_unknown = next == 0 && count_transactions(report) == 0;
+    return is_at_risk(policy, report, is_unknown ? primary_lineage.timeline : next);
 }
 
 /* The controllers fence a primary that runs, and complete the fence of one that is started here. A standby may
@@ -193,16 +202,34 @@ static void name_relations(struct job *job, struct position fork, bool is_repair
     json_decref(reports);
 }
 
-/* Takes over the reference to @report, which may be NULL. */
-static void hold_if_due(struct job *job, json_t *report)
+static _Noreturn void hold(struct job *job, const json_t *report, enum agent_code code, const char *message)
 {
-    char text[TEXT_SIZE];
-    if (is_to_be_held(job, report)) {
-        start_for_inspection(job);
-        name_relations(job, kept_fork(report), false);
-        job_hold(job, PROBLEM(.code = "commits_at_risk", .message = summarize(report, text)));
+    start_for_inspection(job);
+    name_relations(job, kept_fork(report), false);
+    job_hold(job, code, PROBLEM(.code = "commits_at_risk", .message = message));
+}
+
+/* Returns whether the node's data has to be set aside, which only a clone can do. */
+static bool protect(struct job *job, const json_t *report)
+{
+    static bool has_room; /* The second look would count the copy that has been made meanwhile. */
+    char text[TEXT_SIZE], why[PHRASE_SIZE];
+    const json_t *policy = json_object_get(job->arguments, "set_aside");
+    if (is_at_risk(json_object_get(job->arguments, "hold"), report, json_count_at(report, "next_timeline"))) {
+        hold(job, report, AGENT_HELD, summarize(report, text));
     }
-    json_decref(report);
+    if (!is_worth_keeping(policy, report)) {
+        return false;
+    }
+    has_room = has_room || path_exists(TEXT("%s/new/PG_VERSION", job->work)) ||
+               set_aside_find_obstacle(job, why) == NULL;
+    if (!has_room && json_is_true(json_object_get(policy, "may_hold"))) {
+        hold(job, report, AGENT_HELD_FOR_ROOM, PHRASE("%s; %s", summarize(report, text), why));
+    }
+    if (has_room && strcmp(job->verb, "reclone") != 0) {
+        job_ask_for_clone(job, "%s, so its data is kept beside a clone", summarize(report, text));
+    }
+    return has_room;
 }
 
 /* --- The steps of a repair */
@@ -224,14 +251,20 @@ void discard_before_stop(struct job *job, struct primary *primary)
     if (may_have_commits(report)) {
         primary_identify(job, primary);
     }
-    hold_if_due(job, report);
+    (void)protect(job, report);
+    json_decref(report);
 }
 
 void discard_after_stop(struct job *job)
 {
-    if (primary_lineage.history != NULL && journal_has_server(job)) {
-        hold_if_due(job, examine(job, NULL));
+    if (primary_lineage.history == NULL || !journal_has_server(job)) {
+        return;
     }
+    json_t *report = examine(job, NULL);
+    if (protect(job, report)) {
+        set_aside(job);
+    }
+    json_decref(report);
 }
 
 /* The report may be that of an earlier request, which was interrupted. */

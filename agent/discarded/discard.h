@@ -1,7 +1,7 @@
 /* Keeps and reports what a rewind or clone is about to discard (docs/reference/outages.md).
  *
- * A failure to do so goes into the report, and the repair continues. Under `rejoin.on_loss: hold`, the first two
- * functions may end the job with AGENT_HELD. Every step can be repeated until the node's files are replaced. */
+ * A failure to do so goes into the report, and the repair continues. If the commits may have been acknowledged, the first
+ * two functions may hold the node, or ask for a clone in place of a rewind. Every step can be repeated until the node's files are replaced. */
 #ifndef AGENT_DISCARD_H
 #define AGENT_DISCARD_H
 
@@ -11,7 +11,7 @@
  * is held should keep its sessions. */
 void discard_before_stop(struct job *job, struct primary *primary);
 
-/* For what the server has written since. */
+/* For what the server has written since. In a clone, this may set the data aside (set_aside.h). */
 void discard_after_stop(struct job *job);
 
 /* Looks up the names of the relations, now that a server runs. */

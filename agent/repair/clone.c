@@ -15,6 +15,7 @@
 #include "agent/data/places.h"
 #include "agent/deletion/deletion.h"
 #include "agent/discarded/discard.h"
+#include "agent/discarded/set_aside.h"
 #include "agent/lock.h"
 #include "agent/repair/backoff.h"
 #include "agent/repair/copy.h"
@@ -144,6 +145,8 @@ static void give_up_old_data(struct job *job)
 {
     if (journal_has_server(job)) {
         retire_server(job);
+    }
+    if (journal_has_server(job)) { /* Its data may have been set aside. */
         journal_move_out(job);
         journal_write(job, JOURNAL_DAMAGED);
         node_locate(job);
@@ -640,6 +643,7 @@ void verb_reclone(struct job *job)
     struct primary primary;
     char stamp[SETTING_VALUE_SIZE];
     primary_choose_login(job, &primary);
+    set_aside_resume(job);
     if (!resumes_earlier_clone(job, &primary)) {
         job->while_starting = NULL;
         places_require_movable(job);

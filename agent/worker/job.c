@@ -155,10 +155,10 @@ void job_try_later(struct job *job, struct problem problem)
     fail(job, AGENT_TRY_LATER, problem);
 }
 
-void job_hold(struct job *job, struct problem problem)
+void job_hold(struct job *job, enum agent_code code, struct problem problem)
 {
     job->on_failure = NULL;
-    fail(job, AGENT_HELD, problem);
+    fail(job, code, problem);
 }
 
 void job_refuse(struct job *job, struct problem problem)

@@ -80,7 +80,7 @@ void job_answer(struct job *job);
 __attribute__((noreturn)) void job_finish(struct job *job);
 __attribute__((noreturn)) void job_try_later(struct job *job, struct problem problem);
 __attribute__((noreturn)) void job_refuse(struct job *job, struct problem problem);
-__attribute__((noreturn)) void job_hold(struct job *job, struct problem problem); /* AGENT_HELD */
+__attribute__((noreturn)) void job_hold(struct job *job, enum agent_code code, struct problem problem);
 
 /* Refuses, and tells the controller that a clone is the way on. No other refusal of `rejoin` leads to one. */
 __attribute__((noreturn)) void job_ask_for_clone(struct job *job, const char *format, ...)

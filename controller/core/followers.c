@@ -252,7 +252,7 @@ static const struct hook_result *find_outcome(const struct record *record, uint3
     enum hook_event event = record->nodes[node].duty == DUTY_RECLONE ? HOOK_RECLONE : HOOK_REJOIN;
     for (unsigned i = record->n_ledger; i > 0; i--) {
         const struct hook_result *result = &record->ledger[i - 1];
-        if (result->event == event && result->exit_code != AGENT_HELD &&
+        if (result->event == event && result->exit_code < AGENT_HELD &&
             result->epoch >= record->nodes[node].duty_epoch &&
             strcmp(result->node, record->nodes[node].spec.name) == 0) {
             return result->done || (result->final && result->epoch == record->epoch) ? result : NULL;

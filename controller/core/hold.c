@@ -28,12 +28,21 @@ bool record_began_without_loss(const struct record *record, uint32_t timeline)
            origin->doubt != DOUBT_RESTORED;
 }
 
+/* With `acks: 0`, the operator has accepted what an automatic failover loses. A copy after each would fill the disks. */
+bool record_may_discard_before(const struct record *record, uint32_t timeline)
+{
+    const struct recovery *origin = record_find_origin(record, timeline);
+    const bool is_accepted = record->settings.on_loss == ON_LOSS_REPAIR && origin != NULL &&
+                             origin->is_asynchronous && !origin->accept_loss;
+    return is_accepted || record_began_without_loss(record, timeline);
+}
+
 unsigned record_list_lossless(const struct record *record, uint32_t ret_timelines[TIMELINES_MAX])
 {
     const uint32_t newest = record->recovery.timeline;
     unsigned n = 0;
     for (uint32_t age = 0; age < TIMELINES_MAX && age < newest; age++) {
-        if (record_began_without_loss(record, newest - age)) {
+        if (record_may_discard_before(record, newest - age)) {
             ret_timelines[n++] = newest - age;
         }
     }
@@ -42,7 +51,7 @@ unsigned record_list_lossless(const struct record *record, uint32_t ret_timeline
 
 bool record_may_hold(const struct record *record, uint32_t node)
 {
-    return record->settings.on_loss == ON_LOSS_HOLD && !record->nodes[node].may_discard;
+    return !record->nodes[node].may_discard;
 }
 
 const struct hook_result *record_find_hold(const struct record *record, uint32_t node)
@@ -52,7 +61,9 @@ const struct hook_result *record_find_hold(const struct record *record, uint32_t
     }
     for (unsigned i = 0; i < record->n_ledger; i++) {
         const struct hook_result *result = &record->ledger[i];
-        if (result->exit_code == AGENT_HELD && result->final && result->epoch == record->epoch &&
+        const bool holds = result->exit_code == AGENT_HELD_FOR_ROOM ||
+                           (result->exit_code == AGENT_HELD && record->settings.on_loss == ON_LOSS_HOLD);
+        if (holds && result->final && result->epoch == record->epoch &&
             strcmp(result->node, record->nodes[node].spec.name) == 0) {
             return result;
         }

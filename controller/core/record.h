@@ -89,9 +89,10 @@ struct node {
     struct position floor;  /* What it has been proven to hold: less means that it was restored (R4). */
     uint32_t chosen_epoch;  /* The last one in which it was the candidate. */
     uint32_t promoted_epoch; /* A promotion was issued in this epoch and not committed since; 0: none. */
-    bool may_discard;        /* An operator has asked for its duty, so `on_loss: hold` does not apply. */
+    bool may_discard;        /* An operator has asked for its duty, so it is not held. */
     uint32_t restored_epoch; /* Of the restore that its data predates, which is kept (R17); 0: none. */
-    bool is_kept; /* It was drained at an upgrade, and is not repaired while it stays so: it has the old release. */
+    bool
+        is_kept; /* It was drained at an upgrade, and is not repaired while it stays so: it has the old release. */
 };
 
 struct frozen {
@@ -140,13 +141,13 @@ struct recovery {
     char skip_hooks[TEXT_SIZE]; /* Hooks and frontends that this switchover leaves out, comma-separated. */
     /* A switchover that rolls back on purpose once the primary is halted. Cleared if it fails before that. */
     bool restarts;
-    bool is_asynchronous; /* Commits waited for no standby, and the primary was not halted first (R13). */
-    bool is_unattended;   /* A reconciler has asked for it, and @operator_name is no person. */
+    bool is_asynchronous;  /* Commits waited for no standby, and the primary was not halted first (R13). */
+    bool is_unattended;    /* A reconciler has asked for it, and @operator_name is no person. */
     bool skips_checkpoint; /* The old primary is halted without one, and then needs crash recovery. */
     uint64_t
         down_ms; /* A failover: so long before it began, the old primary was last seen able to commit. 0: unknown. */
-    bool restores;         /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
-    bool upgrades;         /* That backup is the primary itself, in a new major release, so nothing is lost. */
+    bool restores; /* It leads to a restored backup (R17). Cleared if an operator forces old data. */
+    bool upgrades; /* That backup is the primary itself, in a new major release, so nothing is lost. */
     enum doubt doubt;
 };
 
@@ -260,7 +261,7 @@ struct entry {
     bool flag;
     enum duty duty;
     struct position position;
-    uint32_t parent; /* Timeline. */
+    uint32_t parent;            /* Timeline. */
     uint64_t system_identifier; /* Also with recovery.restores. */
     uint64_t duration_ms;
     uint64_t first_rule_number; /* Of the timeline that is adopted. */

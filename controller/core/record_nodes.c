@@ -161,7 +161,8 @@ bool apply_to_node(struct record *record, const struct entry *entry)
     }
     struct node *node = &record->nodes[entry->node];
     if (entry->kind == ENTRY_DUTY) {
-        node->may_discard |= record->settings.on_loss == ON_LOSS_HOLD && entry->operator_name[0] != '\0';
+        node->may_discard |=
+            entry->flag || (record->settings.on_loss == ON_LOSS_HOLD && entry->operator_name[0] != '\0');
         record_set_duty(record, node, entry->duty, entry->text);
         node->promoted_epoch = entry->duty == DUTY_NONE ? 0 : node->promoted_epoch; /* Cloned anew. */
         record->rule_number =

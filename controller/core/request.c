@@ -440,6 +440,8 @@ bool request_continue(struct core *core, struct commands *out)
         (void)task_propose(core, out, is_move && is_stuck ? ENTRY_AGAIN : entry_of[request->kind], &entry);
         entry->node = record_find(&core->record, request->node);
         entry->flag = request->kind == REQUEST_FENCE || (request->kind == REQUEST_DRAIN && request->flag);
+        /* It releases a held node. Controllers before format 6 would ignore that, and compute another record. */
+        entry->flag |= entry->kind == ENTRY_DUTY && core->format >= 6;
         entry->duration_ms = request->duration_ms;
         entry->system_identifier = request->restored_identifier;
         /* No rewind does for who needs a clone (R10), whatever it is asked for. */

@@ -3,6 +3,7 @@
 
 #include "base/container.h"
 #include "base/json_stream.h"
+#include "cluster/agent_protocol.h"
 #include "cluster/archive_reader.h"
 #include "controller/core/hold.h"
 #include "controller/core/status.h"
@@ -27,17 +28,21 @@ static void add_because(struct report *report, enum report_level level, uint32_t
 static void report_hold(struct report *report, uint32_t slot)
 {
     const struct node *node = &report->record->nodes[slot];
-    const char *name = node->spec.name, *output = record_find_hold(report->record, slot)->output;
+    const struct hook_result *hold = record_find_hold(report->record, slot);
+    const char *name = node->spec.name, *output = hold->output;
+    const bool lacks_room = hold->exit_code == AGENT_HELD_FOR_ROOM;
     const char *last_line = strrchr(output, '\n');
     add(report, REPORT_WARNING, slot,
         PROBLEM(.code = REASON_NODE_HELD,
-                .message = PHRASE("%s is held for inspection (rejoin.on_loss: hold)", name),
+                .message = PHRASE("%s is held for inspection (%s)", name,
+                                  lacks_room ? "its data cannot be set aside" : "rejoin.on_loss: hold"),
                 .detail = last_line == NULL ? output : last_line + 1,
                 .hint =
                     PHRASE("See \"pgregent history %s\". To copy rows, connect to %s as a superuser with "
                            "PGOPTIONS='-c session_preload_libraries='. Then run \"pgregent node %s %s %s\", "
-                           "which discards them.",
-                           report->cluster, name, duty_names[node->duty], report->cluster, name)));
+                           "which discards them%s.",
+                           report->cluster, name, duty_names[node->duty], report->cluster, name,
+                           lacks_room ? " unless you have made room" : "")));
 }
 
 /* A node that has not diverged is only started as a standby. Its agent tells when it is being rewound instead. */

@@ -52,7 +52,7 @@ static void fill_spec(const struct options *wanted, unsigned without, struct spe
     settings->on_shortage = wanted->block != 0 ? ON_SHORTAGE_BLOCK : ON_SHORTAGE_DEGRADE;
     settings->commit_site = wanted->other != 0 ? COMMIT_SITE_OTHER : COMMIT_SITE_ANY;
     settings->failover_mode = wanted->manual != 0 ? FAILOVER_MANUAL : FAILOVER_AUTOMATIC;
-    settings->on_loss = wanted->hold != 0 ? ON_LOSS_HOLD : ON_LOSS_REPAIR;
+    settings->on_loss = wanted->hold == HOLD_BY_POLICY ? ON_LOSS_HOLD : ON_LOSS_REPAIR;
     /* Short, so that much happens within a schedule. */
     settings->degrade_after_ms = 1500;
     settings->probe_interval_ms = 200;

@@ -126,6 +126,11 @@ static void draw_options(uint64_t *random, struct options *options)
     options->backlog = random_below(&aside, 3) == 0;
     options->routes = random_below(&aside, 8) == 0;
     options->held = options->routes == 0 && random_below(&aside, 3) == 0;
+    if (options->hold != 0 && options->format == 3 && options->restores == 0 &&
+        random_below(&aside, 2) == 0) {
+        options->hold = HOLD_FOR_ROOM;
+        options->format = 6;
+    }
 }
 
 /* A layout in which each server has `acks` others outside its site. False: none was found, as there may be none. */
@@ -274,7 +279,8 @@ void schedule_draw(struct world *world, uint64_t seed, const struct plan *plan, 
         options->rush = options->hands = options->restores = 0;
         events *= CLOCK_EVENTS;
     }
-    odds_draw(&draft.random, options, options->routes != 0 ? PACE_CLOCK : draw_pace(&draft.random, plan), &draft.odds);
+    odds_draw(&draft.random, options, options->routes != 0 ? PACE_CLOCK : draw_pace(&draft.random, plan),
+              &draft.odds);
     ret_schedule->n = 0;
     begin(world, options);
     if (earlier != NULL) {

@@ -63,6 +63,8 @@ enum sequel {
     SEQUEL_NR
 };
 
+enum { HOLD_BY_POLICY = 1, HOLD_FOR_ROOM };
+
 struct options {
     uint32_t servers;
     uint32_t acks;
@@ -85,7 +87,7 @@ struct options {
     uint32_t agents;    /* They start what has crashed, and announce stops (agents.c). */
     uint32_t routes;    /* Time passes evenly, and the agents decide which ports admit clients (hosts.h). */
     uint32_t held;      /* A primary's start holds the slots, and at last all hosts are restored (held.c). */
-    uint32_t hold;      /* rejoin.on_loss: hold */
+    uint32_t hold;      /* Why agents hold a node that has discarded commits; 0: they do not. */
     uint32_t engines;   /* Raft is the code that ships (engine.c), and not its model (raft.c). */
     uint32_t format;    /* Of the group. From 3 on, entries are proposed in batches. */
     uint32_t restores;  /* The whole cluster is restored from a backup (pitr.c). It has format 4 then. */
@@ -197,12 +199,12 @@ enum impairment { IMPAIRMENT_NONE, IMPAIRMENT_SLOW, IMPAIRMENT_STUCK, IMPAIRMENT
 
 struct server {
     bool up;
-    bool paused;  /* The whole host. */
-    bool deaf;    /* The postmaster is stopped: nobody gets in, and no signal gets anywhere. */
+    bool paused;      /* The whole host. */
+    bool deaf;        /* The postmaster is stopped: nobody gets in, and no signal gets anywhere. */
     bool cannot_fork; /* With @deaf: logins fail at once. */
-    bool crowded; /* All connections are taken, except for replication. */
-    bool held;    /* A promotion comes to no end. */
-    bool stopped; /* By a hook: nobody but a hook starts it. */
+    bool crowded;     /* All connections are taken, except for replication. */
+    bool held;        /* A promotion comes to no end. */
+    bool stopped;     /* By a hook: nobody but a hook starts it. */
     bool is_stopping; /* Its host has announced a stop, and has not booted since. */
     enum storage storage;
     enum impairment impairment;
@@ -213,18 +215,19 @@ struct server {
     bool promoting;
     bool replay_paused;
     unsigned replayed;
-    bool replays_slowly;  /* One record in SLOW_REPLAY_MS. With a backlog, both ends of its stream outlast a silence. */
-    uint64_t replayed_ms; /* When it did so last. */
-    bool has_received;    /* Since its start, so it shows how far. */
+    bool
+        replays_slowly; /* One record in SLOW_REPLAY_MS. With a backlog, both ends of its stream outlast a silence. */
+    uint64_t replayed_ms;        /* When it did so last. */
+    bool has_received;           /* Since its start, so it shows how far. */
     struct settings_file loaded; /* postgresql.auto.conf as new sessions see it. */
     uint16_t list;               /* The checkpointer's copy: do commits wait at all? */
     uint8_t upstream;            /* The startup process's copies. */
     struct label name;
     bool has_slot;
-    uint8_t slots, used_slots; /* One bit for each standby; a slot admits one walsender at a time. */
-    uint8_t cascade_slots;     /* Likewise, for those that it serves as a standby. */
+    uint8_t slots, used_slots;          /* One bit for each standby; a slot admits one walsender at a time. */
+    uint8_t cascade_slots;              /* Likewise, for those that it serves as a standby. */
     enum slot_state holds[SERVERS_MAX]; /* With the option `held`, every standby has a slot in that sense. */
-    uint32_t receiver;         /* pid of the walsender at @upstream that it streams from; 0: none. */
+    uint32_t receiver;                  /* pid of the walsender at @upstream that it streams from; 0: none. */
     uint8_t receives_from;
     uint32_t asked; /* The timeline that the receiver was asked for. */
     bool waits;     /* It is at the end of that, and keeps its connection until it is asked for the next. */
@@ -307,10 +310,10 @@ struct run {
     uint64_t turn; /* Its last one; 0: it had none. */
     unsigned polls;
     unsigned replayed; /* FREEZE: at its first look. */
-    unsigned marker; /* PROVE: end of the marker. */
-    bool reloaded;   /* And the checkpoint is to come that a first list needs. */
-    bool admitted;   /* A rewind: a FOLLOW has ended the node's former walsenders meanwhile. */
-    uint64_t stamp;  /* The number of the rule in it: as found, or by which it gets its place. */
+    unsigned marker;   /* PROVE: end of the marker. */
+    bool reloaded;     /* And the checkpoint is to come that a first list needs. */
+    bool admitted;     /* A rewind: a FOLLOW has ended the node's former walsenders meanwhile. */
+    uint64_t stamp;    /* The number of the rule in it: as found, or by which it gets its place. */
     struct command command;
     const struct record *record; /* As it was when the command was given, up to its history. */
 };
@@ -405,7 +408,7 @@ struct world {
     unsigned n_lists;
     struct list lists[LISTS_MAX];
     /* From here to @verbose everything is zero in a fresh world, so that no schedule learns of the one before. */
-    uint16_t cut[HOSTS]; /* Bit j of cut[i]: nothing gets from i to j. Controllers come first. */
+    uint16_t cut[HOSTS];   /* Bit j of cut[i]: nothing gets from i to j. Controllers come first. */
     uint16_t lossy[HOSTS]; /* Likewise: that link works only half of the time, in both directions. */
     struct pooler pooler;
     uint32_t broken; /* Hooks that fail: one bit for each event. That of `switch` is the pooler's for all. */
@@ -424,11 +427,11 @@ struct world {
     uint64_t lenient_rule_number; /* The last one given out while the policy allowed local standbys. */
     struct restore restore;
     bool were_hosts_restored;
-    uint32_t era;            /* Of the files that the record stands for, */
-    uint32_t era_epoch;      /* and since when. */
-    bool lacks_copy;         /* A restore that is not in the record has replaced a server's files. */
-    nodeset distrusted;      /* By the last survey, for their stamps. */
-    nodeset cloned;          /* By hooks, since somebody last cleared this. */
+    uint32_t era;       /* Of the files that the record stands for, */
+    uint32_t era_epoch; /* and since when. */
+    bool lacks_copy;    /* A restore that is not in the record has replaced a server's files. */
+    nodeset distrusted; /* By the last survey, for their stamps. */
+    nodeset cloned;     /* By hooks, since somebody last cleared this. */
     piece last_piece;
     uint32_t last_pid;
     uint64_t last_request;

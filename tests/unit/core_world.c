@@ -110,10 +110,12 @@ static int carry_out(struct world *w, const struct command *command, struct resu
         int code = run_hook(w, command, ret_result);
         w->repaired = command->hook;
         (void)snprintf(ret_result->hooks[0].node, NAME_SIZE, "pg%u", command->node + 1);
-        if (w->has_lost_commits && record_may_hold(&w->core.record, command->node)) {
+        const bool is_by_policy = w->core.record.settings.on_loss == ON_LOSS_HOLD;
+        if (w->has_lost_commits && (is_by_policy || w->lacks_room) &&
+            record_may_hold(&w->core.record, command->node)) {
             ret_result->hooks[0].done = false;
             ret_result->hooks[0].final = true;
-            ret_result->hooks[0].exit_code = AGENT_HELD;
+            ret_result->hooks[0].exit_code = is_by_policy ? AGENT_HELD : AGENT_HELD_FOR_ROOM;
             return ERR_REJECTED;
         }
         if (code != ERR_OK) {

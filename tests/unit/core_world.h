@@ -29,9 +29,9 @@ struct server {
     uint64_t starting_ms;   /* It lets nobody in, for so long. */
     uint64_t closed_ms;     /* It refuses the controllers' logins since then; 0: it does not. */
     uint64_t
-        crashed_ms; /* Of one that is not alive: its host refuses connections since then; 0: it is silent. */
-    bool is_hung;           /* Its storage or its postmaster. */
-    bool is_foreign;        /* It belongs to another database cluster. */
+        crashed_ms;  /* Of one that is not alive: its host refuses connections since then; 0: it is silent. */
+    bool is_hung;    /* Its storage or its postmaster. */
+    bool is_foreign; /* It belongs to another database cluster. */
     bool replay_paused;
     uint64_t backlog_bytes; /* Of @position, which it has not replayed. */
     uint64_t replied_ms;    /* As its walsender shows it. */
@@ -40,11 +40,11 @@ struct server {
     uint32_t synced_slots;
     bool settings_damaged;
     char missing_data[32];
-    unsigned unaware;           /* A bit for each controller that has not found @missing_data. */
-    bool is_catching_up;        /* Connected, and not streaming yet. */
-    uint64_t silent_ms;         /* Since it heard from its upstream. */
-    unsigned cut_from;          /* Bit 1: the first controller alone does not reach it. */
-    unsigned obstructed_for;    /* Likewise: it reports @obstacle, as one that has lasted. */
+    unsigned unaware;        /* A bit for each controller that has not found @missing_data. */
+    bool is_catching_up;     /* Connected, and not streaming yet. */
+    uint64_t silent_ms;      /* Since it heard from its upstream. */
+    unsigned cut_from;       /* Bit 1: the first controller alone does not reach it. */
+    unsigned obstructed_for; /* Likewise: it reports @obstacle, as one that has lasted. */
     enum obstacle_kind obstacle;
     unsigned unheard_by;        /* Likewise: that controller has had no answer since it started. */
     enum command_kind diverged; /* Commands of this kind find it on another history. */
@@ -66,16 +66,17 @@ struct world {
     char reply[TEXT_SIZE];
     struct kept_problem answer;  /* The parts of that. */
     struct kept_problem failure; /* What failing commands report besides their text. */
-    bool counts_holders;       /* A marker needs as many standbys as its rule says. */
-    struct survey survey;      /* Its numbers. */
-    enum command_kind stuck;   /* Commands of this kind never end. */
-    enum command_kind failing; /* Those of this one fail. */
-    enum hook_event slow;      /* Its hooks never end. */
-    enum hook_event refused;   /* Its hooks exit with 2. */
-    bool has_lost_commits;     /* An agent holds any server that it may hold. */
-    bool spoils_copies;        /* FOLLOW finds that a repaired server needs a clone. */
-    enum hook_event repaired;  /* What the last server was repaired by. */
-    uint64_t hook_deadline_ms; /* Of the last command that was refused. */
+    bool counts_holders;         /* A marker needs as many standbys as its rule says. */
+    struct survey survey;        /* Its numbers. */
+    enum command_kind stuck;     /* Commands of this kind never end. */
+    enum command_kind failing;   /* Those of this one fail. */
+    enum hook_event slow;        /* Its hooks never end. */
+    enum hook_event refused;     /* Its hooks exit with 2. */
+    bool lacks_room;             /* To set the data of a server aside. */
+    bool has_lost_commits;       /* An agent holds any server that it may hold. */
+    bool spoils_copies;          /* FOLLOW finds that a repaired server needs a clone. */
+    enum hook_event repaired;    /* What the last server was repaired by. */
+    uint64_t hook_deadline_ms;   /* Of the last command that was refused. */
 };
 
 /* A cluster that was adopted and follows its policy: pg1 is the primary. */

@@ -99,10 +99,28 @@ static void test_without_the_policy_no_release_is_recorded(void **state)
     assert_false(w->core.record.nodes[PG2].may_discard);
 }
 
+static void test_a_node_without_room_for_a_second_copy_is_held_until_it_is_released(void **state)
+{
+    (void)state;
+    struct world *w = new_world();
+    w->core.format = 6;
+    w->has_lost_commits = w->lacks_room = true;
+    w->servers[PG1].alive = false;
+    pass(w, 10000);
+    w->servers[PG1].alive = true;
+    pass(w, 30000);
+    assert_non_null(record_find_hold(&w->core.record, PG1));
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_REJOIN);
+    ask(w, REQUEST_REJOIN, "pg1", false);
+    pass(w, 10000);
+    assert_int_equal(w->core.record.nodes[PG1].duty, DUTY_NONE);
+}
+
 static void test_only_timelines_of_synchronous_failovers_began_without_loss(void **state)
 {
     (void)state;
     static struct record record = {
+        .settings.on_loss = ON_LOSS_HOLD,
         .n_history = 6,
         .history = {{.timeline = 2, .attempts = 1, .candidate = 1},
                     {.timeline = 3, .attempts = 1, .candidate = 1, .is_asynchronous = true},
@@ -116,6 +134,12 @@ static void test_only_timelines_of_synchronous_failovers_began_without_loss(void
     assert_memory_equal(timelines, ((uint32_t[]){8, 7, 6, 2}), 4 * sizeof timelines[0]);
     assert_ptr_equal(record_find_origin(&record, 3), &record.history[1]);
     assert_null(record_find_origin(&record, 0));
+
+    /* By default, what `acks: 0` has lost by itself is not set aside. */
+    record.settings.on_loss = ON_LOSS_REPAIR;
+    assert_true(record_may_discard_before(&record, 3));
+    assert_false(record_may_discard_before(&record, 4));
+    assert_false(record_may_discard_before(&record, 5));
 }
 
 int main(void)
@@ -126,6 +150,7 @@ int main(void)
         cmocka_unit_test(test_a_node_can_be_released_before_the_new_primary_has_settled),
         cmocka_unit_test(test_without_the_policy_a_held_node_is_rewound),
         cmocka_unit_test(test_without_the_policy_no_release_is_recorded),
+        cmocka_unit_test(test_a_node_without_room_for_a_second_copy_is_held_until_it_is_released),
         cmocka_unit_test(test_only_timelines_of_synchronous_failovers_began_without_loss),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -32,7 +32,7 @@ struct hook_job {
     struct hook_config hook;    /* A reload may change the original. */
     struct hook_run *run;       /* Owned. */
     uint64_t prepared_limit_ms; /* The timeout of a run that was started ahead; 0 for an ordinary one. */
-    struct agent_hook *agent; /* While it runs, if it is no program. */
+    struct agent_hook *agent;   /* While it runs, if it is no program. */
 };
 
 static bool happens_once(enum hook_event event)
@@ -418,6 +418,7 @@ static int start_run(struct hook_job *job, const struct repair *repair)
             job->event == HOOK_RECLONE && (record_listed(record) & NODE_BIT(action->command.node)) != 0,
         .restored_epoch = job->event == HOOK_RECLONE ? record->nodes[action->command.node].restored_epoch : 0,
         .may_hold = action->command.kind == COMMAND_REJOIN && record_may_hold(record, action->command.node),
+        .sets_aside = action->command.kind == COMMAND_REJOIN && record->settings.on_loss == ON_LOSS_REPAIR,
         .lossless_timelines = lossless,
         .n_lossless_timelines = record_list_lossless(record, lossless),
         .nodes = nodes,

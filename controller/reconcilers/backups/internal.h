@@ -205,6 +205,7 @@ void order_restore(struct backups *backups, const struct core *core);
 void order_confirm(struct backups *backups, const struct core *core);
 void order_cancel(struct backups *backups, const struct core *core);
 void order_release(struct backups *backups, const struct core *core);
+void order_delete(struct backups *backups, const struct core *core);
 
 /* For them. Each returns false after refusing. */
 bool order_admits(struct backups *backups, const struct core *core, enum intent intent);
@@ -218,6 +219,10 @@ bool order_next_node(struct backups *backups);
 json_t *backups_show_policy(const json_t *memo);
 /* [{"node", "path"}]: the data from before restores. */
 json_t *backups_show_kept(const struct backups *backups, const struct core *core);
+
+/* discarded_data.c: warns of the data that repairs have set aside, and adds it to @kept. */
+void discarded_data_report(const struct backups *backups, const struct core *core, json_t *kept,
+                           struct reconciler_report *report);
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report);
 
 #endif

@@ -37,7 +37,7 @@ static void step_order(void *self, const struct core *core)
         void (*step)(struct backups *backups, const struct core *core);
     } orders[] = {{"setup", order_setup},     {"run", order_run},         {"off", order_off},
                   {"restore", order_restore}, {"confirm", order_confirm}, {"cancel", order_cancel},
-                  {"release", order_release}};
+                  {"release", order_release}, {"delete", order_delete}};
     struct backups *backups = self;
     for (size_t i = 0; i < sizeof orders / sizeof orders[0]; i++) {
         if (json_text_is(backups->words, "order", orders[i].name)) {

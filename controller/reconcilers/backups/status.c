@@ -443,5 +443,6 @@ void backups_report(const struct backups *backups, const struct core *core, stru
                     .hint = PHRASE("To delete it on all nodes, run \"pgregent restore %s --release\".",
                                    core->cluster)));
     }
+    discarded_data_report(backups, core, kept, report);
     report_member(report, "kept_data", kept);
 }

@@ -668,6 +668,25 @@ paths:
                 properties:
                   released: {type: array, items: {$ref: "#/components/schemas/KeptData"}}
         default: *error
+  /v1/clusters/{cluster}/discarded/delete:
+    post:
+      operationId: deleteDiscardedData
+      summary: Delete the data that repairs of a node have set aside, with the commits that only it has.
+      x-certificate-role: operator
+      parameters:
+        - *cluster
+        - {name: node, in: query, required: true, schema: {type: string}, description: The node that keeps it.}
+      responses:
+        "200":
+          description: What is being deleted.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [released]
+                properties:
+                  released: {type: array, items: {$ref: "#/components/schemas/KeptData"}}
+        default: *error
   /v1/clusters/{cluster}/upgrade:
     post:
       operationId: upgradeCluster
@@ -1187,7 +1206,7 @@ components:
         kept_data:
           type: array
           items: {$ref: "#/components/schemas/KeptData"}
-          description: The data from before restores, on the nodes whose agent answers the leader.
+          description: The data from before restores and repairs, on the nodes whose agent answers the leader.
         restart: {$ref: "#/components/schemas/Restart"}
         scheduled_switchover: {$ref: "#/components/schemas/ScheduledSwitchover"}
         preferred_site: {$ref: "#/components/schemas/PreferredSite"}
@@ -1245,7 +1264,7 @@ components:
         duty: {type: string, enum: [none, rejoin, reclone], description: The repair that it needs.}
         duty_why: {$ref: "#/components/schemas/Text"}
         repair: {type: string, nullable: true, enum: [waiting, running, retrying, failed, null]}
-        held: {type: boolean, description: "Its repair waits for an operator, by `rejoin.on_loss: hold`."}
+        held: {type: boolean, description: "Its repair would discard commits, and waits for an operator."}
         site: {$ref: "#/components/schemas/Text"}
         delayed: {type: boolean, description: It has a recovery_min_apply_delay.}
         upstream: {type: string, nullable: true, description: The node that it streams from.}

@@ -57,6 +57,7 @@ const struct route routes[] = {
     {"POST", CLUSTER "/restore/confirm", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, "id"},
     {"POST", CLUSTER "/restore/cancel", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},
     {"POST", CLUSTER "/restore/release", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},
+    {"POST", CLUSTER "/discarded/delete", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, "node"},
     {"POST", CLUSTER "/upgrade", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0,
      "to keep accept_loss confirmed dry_run"},
     {"POST", CLUSTER "/upgrade/confirm", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},

@@ -69,9 +69,12 @@ static int check_target(const struct run *run, const struct server *server)
 static bool is_held(struct world *world, const struct run *run, struct server *server)
 {
     const struct server *upstream = &world->servers[run->command.upstream];
-    if (!record_may_hold(run->record, run->command.node) ||
+    /* With room, the agent sets the data aside and asks for a clone, which any rewind may do. */
+    const bool is_by_policy = run->record->settings.on_loss == ON_LOSS_HOLD;
+    if ((!is_by_policy && world->options.hold != HOLD_FOR_ROOM) ||
+        !record_may_hold(run->record, run->command.node) ||
         !files_have_diverged(&server->disk, &upstream->disk) ||
-        record_began_without_loss(run->record, postgres_timeline(upstream))) {
+        record_may_discard_before(run->record, postgres_timeline(upstream))) {
         return false;
     }
     if (!server->up) {
@@ -80,7 +83,7 @@ static bool is_held(struct world *world, const struct run *run, struct server *s
         server->stopped = false;
         (void)postgres_start(world, run->server);
     }
-    command_result.hooks[0].exit_code = AGENT_HELD;
+    command_result.hooks[0].exit_code = is_by_policy ? AGENT_HELD : AGENT_HELD_FOR_ROOM;
     return true;
 }
 
