@@ -103,6 +103,7 @@ static enum progress judge_node(const struct wait *wait, const json_t *cluster, 
     case GOAL_STREAMING: break;
     }
     has_duty |= !follows && strcmp(text_of(node, "repair"), "running") == 0; /* It is catching up. */
+    follows &= !is_set(node, "unverified") || strcmp(text_of(node, "health"), "down") == 0;
     return has_duty ? judge_repair(cluster, node) : follows ? PROGRESS_DONE : PROGRESS_PENDING;
 }
 
@@ -117,7 +118,8 @@ static bool is_new(const struct wait *wait, const char *message)
 static bool may_be_work(const char *code)
 {
     return *code == '\0' || strcmp(code, REASON_RECOVERY_RUNNING) == 0 || strcmp(code, "catching_up") == 0 ||
-           strcmp(code, REASON_REPAIR_RUNNING) == 0 || strcmp(code, REASON_RESTART_RUNNING) == 0;
+           strcmp(code, REASON_REPAIR_RUNNING) == 0 || strcmp(code, REASON_RESTART_RUNNING) == 0 ||
+           strcmp(code, REASON_NODE_UNVERIFIED) == 0;
 }
 
 /* Prints each error of the subject once, and each piece of work that can be waited for. Returns whether one of them is an error. */

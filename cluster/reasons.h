@@ -75,6 +75,7 @@
 #define REASON_REPLAY_PAUSED         "replay_paused"
 #define REASON_NODE_FENCED           "node_fenced"
 #define REASON_NODE_DRAINED          "node_drained"
+#define REASON_NODE_UNVERIFIED       "node_unverified"
 #define REASON_NODE_HELD             "node_held"
 #define REASON_REPAIR_NEEDED         "repair_needed"
 #define REASON_REPAIR_RETRYING       "repair_retrying"

@@ -211,6 +211,7 @@ static void on_read(struct pg_query *query, const struct error *err)
         node->answered_clock_ms = clock_now_ms();
         node->observation.answer_took_ms = node->answered_clock_ms - link->asked_clock_ms;
         measure_lag(node, link);
+        (void)memcpy(node->unverified, link->memory.unverified, sizeof node->unverified);
         if (strcmp(link->memory.state, node->state) != 0) {
             (void)memcpy(node->state, link->memory.state, sizeof node->state);
             pace_note_change(node->cluster);

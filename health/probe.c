@@ -13,6 +13,7 @@
 #include "cluster/own_sessions.h"
 #include "cluster/pending_restart.h"
 #include "cluster/storage_report.h"
+#include "cluster/unverified.h"
 
 #define IS_REWIND_SQL     TRUSTED_SESSION_WITH("application_name = 'pg_rewind'")
 #define IS_BUSY_AGENT_SQL TRUSTED_SESSION_WITH("application_name LIKE '" AGENT_SESSION_NAME "%-busy'")
@@ -74,6 +75,7 @@ static const char question[] =
     " CROSS JOIN (SELECT count(*) > 0,"
     "   (array_agg(setting ORDER BY seqno DESC) FILTER (WHERE name = 'pgregent.stamp'))[1],"
     "   (array_agg(setting ORDER BY seqno DESC) FILTER (WHERE name = 'synchronous_standby_names'))[1],"
+    "   (array_agg(setting ORDER BY seqno DESC) FILTER (WHERE name = '" UNVERIFIED_SETTING "'))[1],"
     "   NOT bool_or(applied), " NOCANCEL_LOADED_SQL " AND (" NOCANCEL_SINCE_SQL
     "    > (SELECT min(backend_start) FROM activity WHERE " IS_APPLICATION_SQL ")) IS NOT true"
     "   FROM pg_show_all_file_settings() WHERE pg_conf_load_time()::text <> $1) AS file"
@@ -92,7 +94,8 @@ static_assert(SENDERS_MAX == 16, "the LIMIT above");
  * once, since planning them later could wait for a locked catalog. */
 #define PULSE_END_SQL " pg_conf_load_time()::text, repeat(' ', 1500)"
 static const char pulses[] =
-    "PREPARE probe_primary AS SELECT " SENDER_REPLIED_SQL ", pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"
+    "PREPARE probe_primary AS SELECT " SENDER_REPLIED_SQL
+    ", pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn(),"
     " pid, state, sync_priority, flush_lsn, replay_lsn," PULSE_END_SQL
     " FROM pg_stat_get_wal_senders() WHERE NOT pg_is_in_recovery();"
     " PREPARE probe_standby AS SELECT"
@@ -119,6 +122,7 @@ enum column {
     FILE_READ,
     FILE_STAMP,
     FILE_NAMES,
+    FILE_UNVERIFIED,
     FILE_DAMAGED,
     FILE_IGNORES_CANCELS,
     SENDER_NAME,
@@ -201,6 +205,7 @@ static void read_settings(struct probe_memory *memory, const PGresult *result, s
         (void)snprintf(memory->loaded, sizeof memory->loaded, "%s", text(result, 0, LOADED));
         (void)snprintf(memory->file_names, sizeof memory->file_names, "%s", text(result, 0, FILE_NAMES));
         (void)snprintf(ret->stamp, sizeof ret->stamp, "%s", text(result, 0, FILE_STAMP));
+        (void)snprintf(memory->unverified, sizeof memory->unverified, "%s", text(result, 0, FILE_UNVERIFIED));
         ret->settings_damaged = truth(result, 0, FILE_DAMAGED);
         ret->ignores_cancels = truth(result, 0, FILE_IGNORES_CANCELS);
         copy_list(ret->pending_restart, sizeof ret->pending_restart, text(result, 0, PENDING_RESTART));
@@ -292,7 +297,8 @@ static void read_replies(const PGresult *pulse, struct observation *observation)
 {
     enum { REPLIED_MS = 0, PID = 3 };
     for (int row = 0; row < PQntuples(pulse) && PQnfields(pulse) > PID; row++) {
-        for (struct sender *it = observation->senders; it < observation->senders + observation->n_senders; it++) {
+        for (struct sender *it = observation->senders; it < observation->senders + observation->n_senders;
+             it++) {
             if (it->pid == strtoul(PQgetvalue(pulse, row, PID), NULL, 10)) {
                 it->replied_ms = strtoull(PQgetvalue(pulse, row, REPLIED_MS), NULL, 10) & INT64_MAX;
             }

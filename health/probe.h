@@ -23,13 +23,14 @@ struct probe_memory {
                         again. */
     char state[PROBE_STATE_SIZE]; /* Another one after each transaction that writes, and each reload. */
     char file_names[LIST_SIZE];   /* synchronous_standby_names there. */
+    char unverified[TEXT_SIZE];   /* The mark of new files there (cluster/unverified.h). */
     bool disagreed;               /* With what is in force, last time. */
     uint64_t flush_lsn;           /* Of a primary. */
     uint64_t clock_ms;            /* A primary's time; a standby's last replayed commit, or 0. Since 1970. */
     bool is_loaded; /* A forced checkpoint, a base backup or pg_rewind is running on a primary. */
     bool is_wal_busy, is_data_busy; /* By its agent (cluster/storage_report.h). */
     bool is_wal_uncounted, is_data_uncounted;
-    uint64_t pulse;                 /* A hash of the last one. */
+    uint64_t pulse; /* A hash of the last one. */
 };
 
 /* @timeout_ms: the server gives up by itself then. */

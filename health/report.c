@@ -5,7 +5,9 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "cluster/reasons.h"
+#include "cluster/unverified.h"
 #include "health/pace.h"
 
 enum { SLOW_ANSWER_MS = 100 };
@@ -73,19 +75,24 @@ static void compare_with_candidates(struct watched *node)
 static bool judge_data(struct watched *node)
 {
     struct observation *observation = &node->observation;
-    bool lacked = observation->missing_data[0] != '\0';
-    bool lacks = detector_lacks_data(&node->detector, &node->cluster->settings, observation->missing_data,
-                                     sizeof observation->missing_data);
+    char *missing = observation->missing_data;
+    const bool lacked = *missing != '\0', was_pending = starts_with(missing, UNVERIFIED_PENDING);
+    if (!detector_lacks_data(&node->detector, &node->cluster->settings, missing, TEXT_SIZE) &&
+        observation->in_recovery) {
+        (void)snprintf(missing, TEXT_SIZE, "%s", node->unverified);
+    }
+    const bool lacks = *missing != '\0', is_pending = starts_with(missing, UNVERIFIED_PENDING);
     if (!observation->in_recovery) {
         compare_with_candidates(node);
     }
-    if (lacks != lacked) {
-        log_line(lacks ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, "node.data",
+    const bool is_faulty = lacks && !is_pending;
+    if (is_faulty != (lacked && !was_pending)) {
+        log_line(is_faulty ? LOG_LEVEL_WARNING : LOG_LEVEL_INFO, "node.data",
                  "cluster=%s node=%s message=\"%s\" msg=\"%s %s\"", observation->cluster, observation->node,
-                 observation->missing_data, observation->node,
-                 lacks ? "lacks data or cannot use it" : "can use its data again");
+                 missing, observation->node,
+                 is_faulty ? "lacks data or cannot use it" : "can use its data again");
     }
-    return lacks != lacked;
+    return lacks != lacked || is_pending != was_pending;
 }
 
 void report_judge(struct watched *node, bool answered)

@@ -48,6 +48,7 @@ struct watched {
     uint64_t reported_ms; /* When another controller last found fault with it; 0: none has. */
     uint64_t full_ms;     /* When it last had no connection left. */
     char state[PROBE_STATE_SIZE]; /* Of the last answer, on whichever connection. */
+    char unverified[TEXT_SIZE];   /* Likewise: the mark of new files. */
     uint64_t reread_ms;           /* When its files were last read again. */
     uint64_t told_ms;
     bool was_repeat; /* What was told then. */

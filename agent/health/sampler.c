@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/position.h"
 #include "cluster/nocancel.h"
+#include "cluster/unverified.h"
 
 enum { FEW_CONNECTIONS = 5 };
 
@@ -37,7 +38,7 @@ static const char question[] =
     "  - (SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE backend_type = 'client backend') END,"
     " current_setting('" NOCANCEL_ENABLED
     "', true) <> '', (SELECT sum(pid) FROM pg_stat_get_subscription(NULL)),"
-    " sender.*"
+    " current_setting('" UNVERIFIED_SETTING "', true), sender.*"
     " FROM (SELECT pg_is_in_recovery() AS standby,"
     "  (extract(epoch FROM pg_conf_load_time()) * 1000000)::bigint AS reloaded) AS state"
     " CROSS JOIN pg_stat_get_wal_receiver() AS receiver"
@@ -68,6 +69,7 @@ enum column {
     FREE_CONNECTIONS,
     WANTS_NOCANCEL,
     APPLY_WORKERS,
+    UNVERIFIED,
     SENDER_PID,
     SENDER_NAME,
     SENDER_ADDRESS,
@@ -150,6 +152,8 @@ bool sampler_read(struct sampler *sampler, const PGresult *result)
         .is_nearly_full = n_free <= FEW_CONNECTIONS,
         .is_standby = *PQgetvalue(result, 0, STANDBY) == 't',
         .is_fenced = strstr(names, "pgregent_fenced") != NULL,
+        .is_unverified = *PQgetvalue(result, 0, UNVERIFIED) != '\0',
+        .awaits_verification = starts_with(PQgetvalue(result, 0, UNVERIFIED), UNVERIFIED_PENDING),
         .is_unlisted = strstr(names, "pgregent_none") != NULL,
         .epoch = stamp_parse(PQgetvalue(result, 0, STAMP), &stamp) ? stamp.epoch : 0,
         .timeline = (uint32_t)strtoul(PQgetvalue(result, 0, TIMELINE), NULL, 10),

@@ -34,6 +34,9 @@ void own_roles_describe(json_t *result);
 /* Is this the primary, with another password for the replication role than the host's passfile? */
 bool own_roles_are_locked_out(void);
 
+/* Verifies new files that no repair has. Every second. */
+void verifier_tick(struct agent *agent);
+
 /* Creates the database postgres on the primary if it was dropped. Every second. */
 void own_database_tick(const struct agent *agent);
 /* That database is new, and lacks pgregent's privileges. @has_policy: they include POLICY_GRANTS_SQL. */

@@ -27,6 +27,7 @@ static void on_tick(uv_timer_t *timer)
         peers_maintain(agent, health_routing(), on_peer);
     }
     host_facts_tick(agent);
+    verifier_tick(agent);
     restarter_tick(agent);
     trial_watch_tick(agent);
     pools_tick(agent);

@@ -24,6 +24,7 @@
 #include "agent/repair/copy.h"
 #include "agent/repair/crash.h"
 #include "agent/repair/rewind.h"
+#include "agent/repair/verification.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
 #include "agent/server/planned_stop.h"
@@ -290,6 +291,10 @@ void worker_main(void)
     }
     if (!is_routine) {
         log_configure(config.log_level, config.log_format == AGENT_LOG_JSON);
+    }
+    if (strcmp(job.verb, VERB_VERIFY) == 0) { /* No fence or repair may have to wait for it. */
+        verb_verify(&job);
+        job_finish(&job);
     }
     if (verb == NULL) { /* The agent's own requests, which have no epoch. */
         take_lock(&job, false);

@@ -24,6 +24,7 @@
 #include "agent/repair/source.h"
 #include "agent/repair/standby_copy.h"
 #include "agent/repair/supply.h"
+#include "agent/repair/verification.h"
 #include "agent/repository/store.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
@@ -33,6 +34,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
+#include "cluster/reasons.h"
 
 /* In state_dir: the stamp with which a backup of the repository was last installed. */
 #define RESTORED_STAMP "restored-stamp"
@@ -579,6 +581,7 @@ static void install(struct job *job, const struct primary *primary)
     retire_server(job);
     job->on_failure = NULL;
     journal_make_standby(job, new, primary->conninfo);
+    verification_require(job, new);
     choose_restore_command(job, new);
     job_step(job, "clone.prepared");
     if (journal_has_server(job)) {
@@ -601,6 +604,7 @@ static void install_restored(struct job *job, const struct primary *primary)
     job->on_failure = NULL;
     remove_copy(job);
     journal_make_standby(job, job->place, primary->conninfo);
+    verification_require(job, job->place);
     wal_archive_open(job, job->place, primary->position.timeline);
     job_require(job, file_replace(path, job->stamp_text, true), "write", path);
     journal_write(job, JOURNAL_INSTALLING);
@@ -620,7 +624,8 @@ static bool resumes_earlier_clone(struct job *job, struct primary *primary)
         strcmp(cloned, stamp) == 0 && (strcmp(cloned, job->stamp_text) == 0 || job->has_awaited_clone);
     if ((!is_finished && journal_read(job) != JOURNAL_INSTALLED) ||
         settings_read_stamp(job->data).epoch != job->epoch ||
-        !path_exists(TEXT("%s/standby.signal", job->data)) || !journal_has_server(job)) {
+        !path_exists(TEXT("%s/standby.signal", job->data)) || !journal_has_server(job) ||
+        verification_has_failed(job)) {
         return false;
     }
     if (!is_finished && job->config->n_command == 0) {
@@ -636,6 +641,18 @@ static bool resumes_earlier_clone(struct job *job, struct primary *primary)
         job_try_later(job, problem_borrow(&reason));
     }
     return outcome == START_READY;
+}
+
+/* The next attempt finds the journal as it is now, and copies the primary itself. */
+static void require_sound(struct job *job, struct primary *primary)
+{
+    char why[PHRASE_SIZE];
+    job_progress(job, "verifying", 0, 0);
+    if (verification_run(job, primary, why) == INTEGRITY_DAMAGED) {
+        job->on_failure = backoff_note_failure;
+        job_try_later(
+            job, PROBLEM(.code = "clone_failed", .message = PHRASE("the copy is not used, because %s", why)));
+    }
 }
 
 void verb_reclone(struct job *job)
@@ -685,6 +702,9 @@ void verb_reclone(struct job *job)
         }
         server_start(job);
         job->on_failure = NULL;
+    }
+    if (json_count_at(job->arguments, "restored_epoch") == 0) { /* Otherwise commits wait for this answer. */
+        require_sound(job, &primary);
     }
     backoff_forget(job->config);
     const char *path = TEXT("%s/cloned", job->config->state_dir);
@@ -760,6 +780,7 @@ void clone_for_joiner(struct job *job)
         job_require(job, *command == '\0' || settings_edit(settings, settings, edits), "write", settings);
     }
     job_require(job, tree_remove(TEXT("%s/recovery.signal", new)), "remove recovery.signal from", job->work);
+    verification_remember_login(job); /* `join` writes the settings, and the mark with them. */
     backoff_forget(job->config);
     job->result = json_pack("{s:b, s:s*}", "restored", is_restored, "stamp", stamp);
 }

@@ -20,6 +20,7 @@
 #include "agent/repair/supply.h"
 #include "agent/repair/target.h"
 #include "agent/repair/unrecovered.h"
+#include "agent/repair/verification.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
 #include "agent/server/planned_stop.h"
@@ -512,6 +513,7 @@ static void install_rewound(struct rejoin *rejoin, const char *output, const str
     }
     job_progress(job, "installing", 0, 0);
     journal_make_standby(job, old, rejoin->primary.conninfo);
+    verification_require(job, old);
     wal_archive_open(job, old, rejoin->primary.position.timeline);
     places_sync(job, old);
     journal_write(job, JOURNAL_MOVING);
@@ -530,6 +532,20 @@ static struct position find_fork(const struct rejoin *rejoin)
     return fork.at;
 }
 
+/* pg_rewind gives the node the primary's pg_control, and keeps its pages. The server would then refuse each of them. */
+static void require_checksums(struct rejoin *rejoin)
+{
+    struct job *job = rejoin->job;
+    char *setting = primary_ask(job, &rejoin->primary, "SHOW data_checksums");
+    if (setting == NULL) {
+        primary_fail(job, &rejoin->primary, "could not read data_checksums on", NULL);
+    }
+    if (strcmp(setting, "on") == 0 && !rejoin->supply.wal.has_checksums) {
+        job_ask_for_clone(job, "lacks the data checksums that %s has" NEEDS_CLONE, rejoin->primary.name);
+    }
+    free(setting);
+}
+
 static void rewind_files(struct rejoin *rejoin)
 {
     struct job *job = rejoin->job;
@@ -545,6 +561,7 @@ static void rewind_files(struct rejoin *rejoin)
                           "had not caught up after its last repair when the primary changed" NEEDS_CLONE);
     }
     places_require_movable(job);
+    require_checksums(rejoin);
     const uint64_t source_redo_lsn = await_source(rejoin);
     job->reason = "diverged";
     job_progress(job, "rewinding", 0, 0);
@@ -701,7 +718,7 @@ void verb_rejoin(struct job *job)
 {
     struct rejoin rejoin = {.job = job, .supply = {.job = job, .primary = &rejoin.primary}};
     struct postmaster postmaster;
-    char conninfo[SETTING_VALUE_SIZE];
+    char conninfo[SETTING_VALUE_SIZE], why[PHRASE_SIZE];
     struct kept_problem reason;
     primary_choose_login(job, &rejoin.primary);
     if (!journal_has_server(job)) {
@@ -764,6 +781,9 @@ void verb_rejoin(struct job *job)
     }
     if (outcome != START_READY) {
         job_try_later(job, problem_borrow(&reason));
+    }
+    if (verification_run(job, &rejoin.primary, why) == INTEGRITY_DAMAGED) {
+        job_ask_for_clone(job, "%s" NEEDS_CLONE, why);
     }
     clone_remove_leftovers(job);
     discard_after_repair(job);

@@ -89,8 +89,8 @@ void source_fail_unverified(struct job *job, const struct primary *primary)
                          primary->name, primary->error)));
 }
 
-/* Unlike a connection limit, this will not pass. libpq gives no SQLSTATE for a failed login. */
-static bool is_denied(const struct primary *primary)
+/* libpq gives no SQLSTATE for a failed login. */
+bool source_is_denied(const struct primary *primary)
 {
     return strstr(primary->error, "pg_hba.conf") != NULL || strstr(primary->error, "password") != NULL ||
            strstr(primary->error, "authentication") != NULL ||
@@ -120,7 +120,7 @@ static bool verify_directory(const struct comparison *comparison, const char *pa
         theirs == NULL || (inventory_find(comparison->own, path)->has_version && !theirs->has_version);
     PGresult *catalog = primary_ask_rows(comparison->job, comparison->primary, NULL,
                                          TEXT(CATALOG_SQL, directory.database, directory.tablespace));
-    bool is_verified = catalog != NULL || (!is_gone && is_denied(comparison->primary));
+    bool is_verified = catalog != NULL || (!is_gone && source_is_denied(comparison->primary));
     if (catalog != NULL && PQntuples(catalog) > 0) {
         const char *database = PQgetvalue(catalog, 0, DATABASE_NAME);
         if (is_missing(comparison, dirname(TEXT("%s", path)))) {
@@ -131,9 +131,9 @@ static bool verify_directory(const struct comparison *comparison, const char *pa
         }
         /* A database leaves base/ when it is moved to another tablespace. */
         bool may_skip = !is_gone || directory.tablespace == DEFAULT_TABLESPACE;
-        is_verified =
-            *comparison->lack != '\0' || verify_relations(comparison, path, database, search) ||
-            (may_skip && (*PQgetvalue(catalog, 0, MAY_CONNECT) != 't' || is_denied(comparison->primary)));
+        is_verified = *comparison->lack != '\0' || verify_relations(comparison, path, database, search) ||
+                      (may_skip && (*PQgetvalue(catalog, 0, MAY_CONNECT) != 't' ||
+                                    source_is_denied(comparison->primary)));
     }
     PQclear(catalog);
     return is_verified;

@@ -18,6 +18,9 @@ _Noreturn void source_fail_unverified(struct job *job, const struct primary *pri
 bool source_find_lack(struct job *job, struct primary *primary, const struct inventory *own,
                       const struct inventory *theirs, char ret_lack[PHRASE_SIZE]);
 
+/* Did the last question fail for lack of a right? Unlike a connection limit, that will not pass. */
+bool source_is_denied(const struct primary *primary);
+
 struct database_directory {
     unsigned long tablespace, database; /* OIDs */
 };

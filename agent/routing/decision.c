@@ -188,7 +188,9 @@ static bool may_be_served_elsewhere(const struct routing *routing, uint64_t now_
 static void judge_standby(struct port *port, const struct routing *routing, uint64_t now_ms)
 {
     const char *unfitness = find_unfitness(&routing->local);
-    if (unfitness == NULL && routing->is_host_unfit && may_be_served_elsewhere(routing, now_ms)) {
+    if (routing->local.is_unverified) { /* An error is better than its rows, even if no other node serves. */
+        *port = (struct port){.state = PORT_UNFIT, .reason = "the files of this standby are not verified"};
+    } else if (unfitness == NULL && routing->is_host_unfit && may_be_served_elsewhere(routing, now_ms)) {
         /* It does not flap, so the port opens again at once. */
         *port = (struct port){.state = PORT_UNFIT, .reason = "this host is not known to suit the data"};
     } else if (!may_be_served_elsewhere(routing, now_ms) ||
@@ -271,7 +273,8 @@ static struct balancer_checks judge_checks(const struct routing *routing, uint64
         .is_primary = routing_is_primary(routing, now_ms) ||
                       (MUTANT("a4-any-writable-server") && sample_is_promoted(local)),
         .is_replica = local->is_running && local->is_standby && !local->is_fenced && !routing->has_no_reads &&
-                      !routing->lacks_data && !routing->is_host_unfit && !is_left_behind,
+                      !routing->lacks_data && !local->is_unverified && !routing->is_host_unfit &&
+                      !is_left_behind,
         .is_ready_standby = local->is_streaming && !local->is_fenced};
 }
 

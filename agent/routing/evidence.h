@@ -16,6 +16,8 @@ struct sample {
     bool is_taken_over; /* Its stamp is from a successor of this agent's group (R16). */
     bool is_standby;
     bool is_fenced;
+    bool is_unverified,
+        awaits_verification; /* It has the mark of new files; their check has no outcome yet. */
     bool is_unlisted; /* It has the synchronous_standby_names of a standby, so pgregent did not promote it. */
     uint32_t epoch;   /* Of its stamp; 0: it has none. */
     uint32_t timeline, version;

@@ -197,6 +197,15 @@ void primary_choose_login(struct job *job, struct primary *ret_primary)
     (void)memcpy(primary->conninfo, text, sizeof text);
 }
 
+void primary_use_upstream(const struct job *job, struct primary *ret_primary)
+{
+    char conninfo[SETTING_VALUE_SIZE];
+    *ret_primary =
+        (struct primary){.name = "the primary", .node = json_object_get(job->arguments, "primary")};
+    (void)pg_conninfo_parse(settings_find(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", conninfo),
+                            &ret_primary->replication);
+}
+
 void primary_lend_login(const struct primary *primary, const json_t *node, struct primary *ret_standby)
 {
     struct pg_conninfo *login = &ret_standby->replication;

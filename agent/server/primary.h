@@ -26,6 +26,9 @@ struct primary {
  * are those that the node has now. Refuses if the node is the primary. */
 void primary_choose_login(struct job *job, struct primary *ret_primary);
 
+/* The login with which the node streams now, perhaps from another standby. @replication is empty if it is detached. */
+void primary_use_upstream(const struct job *job, struct primary *ret_primary);
+
 /* The same login for the standby that the request describes as @node. primary_ask() works with it. */
 void primary_lend_login(const struct primary *primary, const json_t *node, struct primary *ret_standby);
 

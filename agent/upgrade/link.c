@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/repair/verification.h"
 #include "agent/server/journal.h"
 #include "agent/server/primary.h"
 #include "agent/settings.h"
@@ -285,6 +286,7 @@ void link_from_primary(struct job *job)
                 settings_edit(settings, settings, edits) &&
                     file_replace(TEXT("%s/standby.signal", job->data), "", false),
                 "write", settings);
+    verification_require(job, job->data);
     FILE *in = fopencookie(&download, "r", (cookie_io_functions_t){.read = read_piece});
     job_require(job, in != NULL && setvbuf(in, buffer, _IOFBF, sizeof buffer) == 0, "read", BUNDLE);
     while (entry.kind != 'e') {

@@ -176,16 +176,11 @@ void upgrade_run(struct job *job, struct program *program, const char *failure)
     }
 }
 
-static bool is_awaited(void *job)
-{
-    return job_remaining_ms(job) > 0 && !job_is_abandoned();
-}
-
 PGresult *upgrade_ask(struct job *job, const char *database, const char *sql)
 {
     struct error err;
     PGconn *connection = local_connect_to(job, database);
-    PGresult *result = pg_blocking_run(connection, sql, is_awaited, job, &err);
+    PGresult *result = pg_blocking_run(connection, sql, job_is_awaited, job, &err);
     PQfinish(connection);
     if (result == NULL) {
         upgrade_refuse(job, PHRASE("a query in the database \"%s\" failed", database), err.message, NULL);

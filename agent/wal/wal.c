@@ -37,9 +37,11 @@ bool wal_open(struct job *job, const char *directory, struct wal *ret_wal)
     struct program program = {.arguments = ARGUMENTS(TEXT("%s/pg_controldata", job->bin), directory),
                               .has_no_deadline = true};
     bool has_run = program_run(job, &program) == 0;
-    *ret_wal = (struct wal){.directory = directory,
-                            .segment_bytes = number_after(program.output, "Bytes per WAL segment:"),
-                            .page_bytes = number_after(program.output, "WAL block size:")};
+    *ret_wal =
+        (struct wal){.directory = directory,
+                     .segment_bytes = number_after(program.output, "Bytes per WAL segment:"),
+                     .page_bytes = number_after(program.output, "WAL block size:"),
+                     .has_checksums = number_after(program.output, "Data page checksum version:") != 0};
     if (lsn_after(program.output, "Minimum recovery ending location:", &ret_wal->consistent_at.lsn)) {
         ret_wal->consistent_at.timeline =
             (uint32_t)number_after(program.output, "Min recovery ending loc's timeline:");

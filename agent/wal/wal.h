@@ -26,6 +26,7 @@ enum { CONTROL_STATE_OFFSET = 16 }; /* The same in ControlFileData of all suppor
 struct wal {
     const char *directory; /* A data directory. Borrowed. */
     uint64_t segment_bytes, page_bytes;
+    bool has_checksums;
     struct position consistent_at; /* The minimum recovery point, where a base backup of a standby ends. */
     uint64_t checkpoint_lsn, redo_lsn; /* Of the last checkpoint or restartpoint. */
 };

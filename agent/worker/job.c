@@ -206,6 +206,11 @@ bool job_reports_progress(const struct job *job)
     return json_is_true(json_object_get(job->arguments, AGENT_REPORTS_PROGRESS));
 }
 
+bool job_is_awaited(void *job)
+{
+    return job_remaining_ms(job) > 0 && !job_is_abandoned();
+}
+
 void job_extend(struct job *job)
 {
     const uint64_t now = clock_now_ms();

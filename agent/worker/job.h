@@ -93,6 +93,7 @@ void job_require(struct job *job, bool is_done, const char *action, const char *
 bool job_is_abandoned(void);
 
 uint64_t job_remaining_ms(const struct job *job);
+bool job_is_awaited(void *job); /* Neither late nor abandoned. For pg_blocking_run(). */
 
 /* The work has made progress, so the timeout begins anew, here and at the controller (cluster/progress.h). */
 void job_extend(struct job *job);

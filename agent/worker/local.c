@@ -67,6 +67,37 @@ PGconn *local_connect_to(const struct job *job, const char *database)
     return log_in_locally(job, database, OWN_OPTIONS, false);
 }
 
+/* Only a verbose message has the SQLSTATE of a failed login: "… FATAL:  XX000: relation mapping file …". */
+static void read_failure(const char *text, struct local_failure *ret_failure)
+{
+    const char *code = text_after(text, ":  ");
+    const bool has_code = strspn(code, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == 5 && code[5] == ':';
+    const char *message = has_code ? code + strlen("XX000: ") : pg_skip_address(text);
+    (void)text_format(ret_failure->sqlstate, sizeof ret_failure->sqlstate, "%s", has_code ? code : "");
+    (void)text_format(ret_failure->message, PHRASE_SIZE, "%.*s", (int)strcspn(message, "\n"), message);
+}
+
+PGresult *local_visit(struct job *job, const char *database, const char *sql,
+                      struct local_failure *ret_failure)
+{
+    struct error err;
+    PGconn *connection = local_connect_to(job, database);
+    (void)PQsetErrorVerbosity(connection, PQERRORS_VERBOSE);
+    if (PQstatus(connection) != CONNECTION_OK) {
+        PQreset(connection);
+    }
+    PGresult *rows = pg_blocking_run(connection, sql, job_is_awaited, job, &err);
+    if (rows == NULL) {
+        read_failure(*PQerrorMessage(connection) != '\0' ? PQerrorMessage(connection) : err.message,
+                     ret_failure);
+    }
+    if (rows == NULL && PQconnectionNeedsPassword(connection)) {
+        (void)text_format(ret_failure->sqlstate, sizeof ret_failure->sqlstate, "28P01");
+    }
+    PQfinish(connection);
+    return rows;
+}
+
 static PGresult *run(const char *sql, struct error *err)
 {
     uint64_t deadline_ms = clock_now_ms() + ANSWER_MS;

@@ -13,6 +13,15 @@ bool local_is_running(const struct job *job);
 PGconn *local_connect(const struct job *job, bool is_walsender);
 PGconn *local_connect_to(const struct job *job, const char *database);
 
+struct local_failure {
+    char sqlstate[6]; /* "": the server did not answer. */
+    char message[PHRASE_SIZE];
+};
+
+/* Runs @sql in a session of its own, until the job's deadline. NULL: see @ret_failure. */
+PGresult *local_visit(struct job *job, const char *database, const char *sql,
+                      struct local_failure *ret_failure);
+
 /* As a superuser, in a session that stays open, so that it outlasts a rule that locks it out. NULL: see @err. */
 PGresult *local_try(struct job *job, const char *sql, struct error *err);
 /* The same, but fails the job. */

@@ -8,6 +8,7 @@
 #include "cluster/pool_lists.h"
 #include "cluster/nocancel.h"
 #include "cluster/pool_settings.h"
+#include "cluster/unverified.h"
 #include "setup/files/pooler_ini.h"
 #include "setup/setup.h"
 
@@ -129,7 +130,8 @@ static bool is_own_auto_setting(const char *line, const void *data)
     }
     const char *name = setting.name, *value = setting.value;
     (void)data;
-    return text_lists("pgregent.stamp,wal_receiver_timeout,wal_retrieve_retry_interval", name) ||
+    return text_lists("pgregent.stamp,wal_receiver_timeout,wal_retrieve_retry_interval," UNVERIFIED_SETTING,
+                      name) ||
            text_lists(ours, text_printf("%s=%s", name, value)) ||
            (text_lists("primary_slot_name,synchronized_standby_slots", name) &&
             strstr(value, "pgregent_") != NULL);

@@ -11,6 +11,7 @@
 #include "base/failpoint.h"
 #include "base/setting.h"
 #include "cluster/clone_source.h"
+#include "cluster/unverified.h"
 #include "setup/postgres/tuning.h"
 
 #define OLD_STAGING "pgregent-join" /* Where release 0.3.0 made the copy. */
@@ -131,10 +132,11 @@ int data_directory_make_standby(const struct setup *setup, const char *conninfo,
         const char *name = setting_parse(*line, &setting) ? setting.name : "";
         if (stamp != NULL && strcmp(name, "pgregent.stamp") == 0) {
             text_add(&text, "pgregent.stamp = %s\n", quote_setting(stamp));
-        } else if (!setting_is_local(name)) {
+        } else if (!setting_is_local(name) && strcmp(name, UNVERIFIED_SETTING) != 0) {
             text_add(&text, "%s\n", *line);
         }
     }
+    text_add(&text, UNVERIFIED_SETTING " = '" UNVERIFIED_PENDING "'\n");
     text_add(&text, "primary_conninfo = %s\nprimary_slot_name = ''\n",
              quote_setting(text_printf("%s" STANDBY_OPTIONS, conninfo)));
     rv = file_put(inside(setup, WORK_DIRECTORY "/new/postgresql.auto.conf"), text_end(&text),

@@ -367,7 +367,7 @@ def find_primary(status, machines):
     nodes = status["nodes"]
     if {node["name"] for node in nodes} != {machine.name for machine in machines}:
         raise NotYet(f"other nodes: {nodes}")
-    if status["busy"] or not all(node["health"] == "up" and node["duty"] == "none"
+    if status["busy"] or not all(node["health"] == "up" and node["duty"] == "none" and not node.get("unverified")
                                  and (node["streaming"] or node["name"] == status["primary"]) for node in nodes):
         raise NotYet(f"not in service: {status}")
     if not all(controller["up"] for controller in status["controllers"]):

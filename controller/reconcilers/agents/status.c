@@ -21,7 +21,7 @@ static json_t *read_progress(const json_t *progress)
 {
     static const char *const operations[] = {"clone", "rewind", NULL};
     static const char *const phases[] = {"checkpoint", "copying",  "restoring", "rewinding",
-                                         "installing", "starting", NULL};
+                                         "installing", "starting", "verifying", NULL};
     static const char *const reasons[] = {
         "diverged", "backup_is_faster", "clone_is_faster", "no_room", "no_backup", "backup_unusable", NULL};
     const char *operation = find_word(json_text_at(progress, "operation"), operations);

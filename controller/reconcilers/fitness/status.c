@@ -2,7 +2,9 @@
 
 #include <stdio.h>
 
+#include "base/text.h"
 #include "cluster/reasons.h"
+#include "cluster/unverified.h"
 #include "controller/core/sites.h"
 #include "controller/core/status.h"
 
@@ -25,6 +27,19 @@ static void report_missing_data(const struct core *core, uint32_t slot, const st
     problem_list_add(report->problems, REPORT_ERROR, name,
                      PROBLEM(.code = REASON_DATA_MISSING, .subject = name, .message = message,
                              .detail = detail, .hint = hint));
+}
+
+/* The check normally takes a moment. */
+static void report_unverified(const char *name, const char *mark, struct reconciler_report *report)
+{
+    const char *obstacle = text_after(mark, ": ");
+    problem_list_add(
+        report->problems, *obstacle != '\0' ? REPORT_WARNING : REPORT_NOTICE, name,
+        PROBLEM(.code = REASON_NODE_UNVERIFIED, .subject = name,
+                .message = PHRASE("the new files of %s are being compared with the primary's", name),
+                .detail = PHRASE("Until then it gets no readers, and is not promoted.%s%s",
+                                 *obstacle != '\0' ? " The last attempt failed: " : "", obstacle),
+                .hint = *obstacle != '\0' ? "Remove the cause. Its agent tries again by itself." : NULL));
 }
 
 static void report_impaired(const struct fitness *fitness, const char *name, const char *consequence,
@@ -51,16 +66,20 @@ static void report_node(const struct core *core, uint32_t slot, struct reconcile
 {
     const struct node_spec *spec = &core->record.nodes[slot].spec;
     const struct fitness *fitness = &core->fitness[slot];
-    const bool is_impaired = fitness->is_impaired || core_lacks_data(core, slot);
     struct node_status status;
     core_node_status(core, slot, &status);
+    const char *missing = status.latest != NULL ? status.latest->observation.missing_data : "";
+    const bool is_unverified = starts_with(missing, UNVERIFIED_PENDING);
+    const bool is_impaired = fitness->is_impaired || (core_lacks_data(core, slot) && !is_unverified);
     const bool is_awaited =
         !status.synchronous && (record_sync_pool(&core->record, core->record.primary) & NODE_BIT(slot)) != 0;
     report_node_member(report, spec->name, "impaired", json_boolean(is_impaired));
     report_gauge(report, "pgregent_node_impaired", "1 if the standby lacks data or would delay a failover.",
                  json_pack("{s:s}", "node", spec->name), is_impaired);
-    if (status.verdict == VERDICT_UP && status.latest != NULL &&
-        status.latest->observation.missing_data[0] != '\0') {
+    report_node_member(report, spec->name, "unverified", json_boolean(is_unverified));
+    if (status.verdict == VERDICT_UP && is_unverified) {
+        report_unverified(spec->name, missing, report);
+    } else if (status.verdict == VERDICT_UP && *missing != '\0') {
         report_missing_data(core, slot, &status.latest->observation, report);
     } else if (fitness->is_impaired && spec->sync && (fitness->obstacle[0] != '\0' || is_awaited)) {
         report_impaired(fitness, spec->name,

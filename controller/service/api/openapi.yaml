@@ -1271,6 +1271,7 @@ components:
         lag_seconds: {type: number, nullable: true, description: How far its replay is behind. Null on the primary.}
         readable: {type: boolean, description: The frontends send it readers.}
         impaired: {type: boolean, description: 'It lacks data, or would delay a failover.'}
+        unverified: {type: boolean, description: Its new files have yet to be compared with the primary's.}
         settings_version:
           type: integer
           nullable: true
@@ -1318,7 +1319,7 @@ components:
       required: [operation, phase, bytes, total_bytes, bytes_per_second, remaining_seconds]
       properties:
         operation: {type: string, enum: [clone, rewind]}
-        phase: {type: string, enum: [checkpoint, copying, restoring, rewinding, installing, starting]}
+        phase: {type: string, enum: [checkpoint, copying, restoring, rewinding, installing, starting, verifying]}
         bytes: {type: integer}
         total_bytes: {type: integer, nullable: true}
         bytes_per_second: {type: integer}
