@@ -9,5 +9,7 @@
 
 /* The value until the check has an outcome. A colon and the reason follow if it could not be completed. */
 #define UNVERIFIED_PENDING "its new files have yet to be verified"
+/* The finding follows. */
+#define UNVERIFIED_DAMAGED "its new files are damaged: "
 
 #endif

@@ -104,8 +104,9 @@ static enum integrity check_and_mark(struct job *job, struct primary *primary, c
         job_say(job, "verified its files against the primary in %llu ms",
                 (unsigned long long)(clock_now_ms() - begun_ms));
     } else {
-        value = text_format(text, sizeof text, "%s%s",
-                            outcome == INTEGRITY_UNKNOWN ? UNVERIFIED_PENDING ": " : "", ret_why);
+        value =
+            text_format(text, sizeof text, "%s%s",
+                        outcome == INTEGRITY_UNKNOWN ? UNVERIFIED_PENDING ": " : UNVERIFIED_DAMAGED, ret_why);
     }
     if (strcmp(value, mark) != 0) {
         write_mark(job, &checked, value);
@@ -126,7 +127,7 @@ enum integrity verification_run(struct job *job, struct primary *primary, char r
         outcome = check_and_mark(job, primary, mark, ret_why);
     } else if (*mark != '\0') {
         outcome = INTEGRITY_DAMAGED;
-        (void)text_format(ret_why, PHRASE_SIZE, "%s", mark);
+        (void)text_format(ret_why, PHRASE_SIZE, "%s", text_after(mark, UNVERIFIED_DAMAGED));
     }
     (void)close(lock);
     return outcome;

@@ -4,6 +4,7 @@
 #include "cluster/agent_protocol.h"
 #include "cluster/archive_reader.h"
 #include "cluster/progress.h"
+#include "cluster/unverified.h"
 #include "controller/core/hold.h"
 #include "controller/core/internal.h"
 #include "controller/core/status.h"
@@ -284,6 +285,19 @@ static bool was_copied_by_hand(const struct core *core, uint32_t node)
            strcmp(stamp.node, view_name(core, record_acting_primary(&core->record))) == 0;
 }
 
+static bool has_mark(const struct core *core, uint32_t node, const char *mark)
+{
+    const struct seen *seen = view_latest(core, node);
+    return seen != NULL && starts_with(seen->observation.missing_data, mark);
+}
+
+/* A rewound node can stream before its check has ended, which may yet ask for a clone. */
+static bool could_just_follow(const struct core *core, uint32_t node)
+{
+    return core->record.nodes[node].duty == DUTY_REJOIN && view_is_streaming(core, node) &&
+           !has_mark(core, node, UNVERIFIED_PENDING) && !has_mark(core, node, UNVERIFIED_DAMAGED);
+}
+
 bool core_repair_has_got_further(const struct core *core, uint32_t node)
 {
     enum { CONNECT_MS = 1000 }; /* A host that answers refuses the connection sooner. */
@@ -317,9 +331,7 @@ static bool rejoin(struct core *core, struct commands *out)
             continue;
         }
         const struct hook_result *outcome = find_outcome(record, i);
-        bool is_mended =
-            (node->duty == DUTY_REJOIN && view_is_streaming(core, i)) || /* It could just follow. */
-            was_copied_by_hand(core, i);
+        bool is_mended = could_just_follow(core, i) || was_copied_by_hand(core, i);
         bool is_final = outcome != NULL && !outcome->done;
         if (is_mended || (outcome != NULL && (outcome->done || node->duty == DUTY_REJOIN))) {
             struct entry *entry;
@@ -331,7 +343,7 @@ static bool rejoin(struct core *core, struct commands *out)
             entry->rule.number = record->rule_number + 1;
             const bool was_cloned = node->duty == DUTY_RECLONE && !is_mended;
             const unsigned clones = count_clones(record, i);
-            if (node->duty != DUTY_REJOIN || !view_is_streaming(core, i)) {
+            if (node->duty != DUTY_REJOIN || !view_is_streaming(core, i) || entry->duty != DUTY_NONE) {
                 (void)snprintf(entry->text, sizeof entry->text, "%s%.220s",
                                after_clones[clones + (was_cloned && clones < CLONES_IN_A_ROW_MAX)],
                                entry->duty == DUTY_NONE ? NOT_STREAMING_YET : outcome->output);
@@ -355,7 +367,8 @@ static bool rejoin(struct core *core, struct commands *out)
             continue;
         }
         const struct task *tried = &core->tasks[COMMAND_FOLLOW][i];
-        bool may_just_follow = node->duty == DUTY_REJOIN && view_is_standby(core, i) && !tried->diverged;
+        bool may_just_follow = node->duty == DUTY_REJOIN && view_is_standby(core, i) && !tried->diverged &&
+                               !has_mark(core, i, UNVERIFIED_DAMAGED);
         /* Somebody may be starting it, so that a planned move can lead back to it. */
         bool is_starting = core->tasks[COMMAND_LIFT][i].state == TASK_RUNNING;
         if (may_just_follow || is_starting || may_be_acknowledging(core, i) || awaits_proof(core, i)) {

@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/unverified.h"
 #include "tests/sim/world.h"
 
 /* What health/ does: it asks each server three things, has the detector judge the answers, and tells the
@@ -47,7 +48,9 @@ static void fill_answer(const struct world *world, const struct server *server, 
     seen->receiver_silent_ms = world->now_ms - server->heard_ms;
     (void)memcpy(seen->receiver_name, server->name.text, sizeof server->name.text);
     seen->replay_paused = server->replay_paused;
-    (void)strcpy(seen->missing_data, server->in_recovery && server->impairment == IMPAIRMENT_NO_DATA ? "a tablespace is missing" : "");
+    const char *lack = (server - world->servers) % 2 == 0 ? "a tablespace is missing" : UNVERIFIED_PENDING;
+    (void)strcpy(seen->missing_data,
+                 server->in_recovery && server->impairment == IMPAIRMENT_NO_DATA ? lack : "");
     /* Only the setting is simulated, and it matters only with `sync: false` and `promote: never`. */
     seen->apply_delay_ms = world_cascades(&world->options, (unsigned)(server - world->servers)) ? 0 : 3600000;
     (void)memcpy(seen->sync_names, world->lists[server->loaded.list].text, LIST_TEXT);
@@ -169,10 +172,12 @@ static void tell_fitness(struct world *world, unsigned at, unsigned node)
         measured.is_replaying = !server->replay_paused;
         now = &measured;
     }
-    if (node < core->n_slots && (known->is_impaired != now->is_impaired || known->replay_ms != now->replay_ms ||
-                                 known->is_replaying != now->is_replaying ||
-                                 known->cannot_freeze != now->cannot_freeze || known->cannot_lead != now->cannot_lead)) {
-        controller_step(world, at, &(struct event){.kind = EVENT_FITNESS, .nodes = NODE_BIT(node), .fitness = now});
+    if (node < core->n_slots &&
+        (known->is_impaired != now->is_impaired || known->replay_ms != now->replay_ms ||
+         known->is_replaying != now->is_replaying || known->cannot_freeze != now->cannot_freeze ||
+         known->cannot_lead != now->cannot_lead)) {
+        controller_step(world, at,
+                        &(struct event){.kind = EVENT_FITNESS, .nodes = NODE_BIT(node), .fitness = now});
     }
 }
 
