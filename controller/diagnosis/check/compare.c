@@ -147,6 +147,16 @@ static void compare_as_primary(struct action *action, uint32_t node)
     for (size_t i = 0; i < sizeof equal / sizeof equal[0]; i++) {
         compare_equal(action, node, equal[i]);
     }
+    const char *checksums = snapshot_row(snapshot_of(action, node), "data_checksums").setting,
+               *on_primary = snapshot_row(snapshot_of(action, primary), "data_checksums").setting;
+    if (strcmp(checksums, on_primary) != 0) {
+        finding_set_fix(
+            finding_add(action, FINDING(FINDING_WARNING, 0, .code = "checksums_differ"), node,
+                        "data_checksums is %s, but %s on %s", checksums, on_primary,
+                        name_of(action, primary)),
+            "Turn them on with pg_checksums, on one stopped standby at a time. Until then a rewind can need a"
+            " clone, and a major upgrade is refused.");
+    }
     if (archives(action, primary) && !archives(action, node)) {
         finding_set_fix(
             finding_add(action, FINDING(FINDING_WARNING, EFFECT_SHOWN, .code = "candidate_does_not_archive"),
