@@ -36,6 +36,40 @@ static const char *list_nodes(const json_t *upgrade, const char *role, char ret_
 
 #define NODES(role) list_nodes(upgrade, (role), (char[PHRASE_SIZE]){0})
 
+static void show_items(FILE *out, const char *prefix, const json_t *list, const char *suffix)
+{
+    JSON_EACH (item, list) {
+        say_in(out, COLOR_NONE, "  - %s%s%s\n", prefix, json_is_string(item) ? json_string_value(item) : "",
+               suffix);
+    }
+}
+
+/* A subscription would go on without an error, and without the rows that it has missed. */
+static void advise_on_subscriptions(const json_t *losses, const char *message)
+{
+    JSON_EACH (loss, losses) {
+        if (json_is_string(loss) && strstr(json_string_value(loss), "the subscription ") != NULL) {
+            say_problem(
+                stderr, "warning",
+                PROBLEM(.message = message,
+                        .hint = "Drop each, empty its tables, and create it again, so that it copies them."));
+            return;
+        }
+    }
+}
+
+static void show_extensions(const json_t *list, const char *state, const char *hint)
+{
+    char names[PHRASE_SIZE] = "";
+    JSON_EACH (name, list) {
+        text_join(names, sizeof names, ", ", json_is_string(name) ? json_string_value(name) : "");
+    }
+    if (*names != '\0') {
+        say_problem(stdout, "notice",
+                    PROBLEM(.message = PHRASE("these extensions %s: %s", state, names), .hint = hint));
+    }
+}
+
 static void show_plan(const char *cluster, const json_t *upgrade)
 {
     say("Plan for cluster %s, from PostgreSQL %lld to %lld:\n", cluster,
@@ -54,9 +88,8 @@ static void show_plan(const char *cluster, const json_t *upgrade)
             ? "  - %s stays stopped on the old release, as the way back, until you finish the upgrade.\n"
             : "  - No standby is kept on the old release, so only a backup leads back once clients resume.%s\n",
         NODES(ROLE_KEPT));
-    JSON_EACH (loss, json_object_get(upgrade, "losses")) {
-        say("  - This is lost: %s.\n", json_is_string(loss) ? json_string_value(loss) : "");
-    }
+    show_items(stdout, "This is lost: ", json_object_get(upgrade, "losses"), ".");
+    show_items(stdout, "", json_object_get(upgrade, "warnings"), "");
     (void)fflush(stdout);
     if (is_set(upgrade, "has_own_archive")) {
         say_problem(
@@ -136,22 +169,52 @@ static int begin(struct cli *cli, int64_t *ret_id)
     return exit_code;
 }
 
-/* Even without a terminal it needs a yes, since it discards commits. */
-static int confirm_return(struct cli *cli)
+static int confirm_return(struct cli *cli, const json_t *upgrade)
+{
+    const char *since = text_of(upgrade, "resumed");
+    if (*NODES(ROLE_KEPT) == '\0' || is_set(upgrade, "reverted") || is_in(upgrade, "finished")) {
+        return EXIT_DONE; /* The leader refuses. */
+    }
+    say_in(stderr, COLOR_NONE,
+           "%s becomes the primary, on PostgreSQL %lld, and the other nodes are cloned from it.\n",
+           NODES(ROLE_KEPT), (long long)number_of(upgrade, "from"));
+    show_items(stderr, "This is lost: ", json_object_get(upgrade, "return_losses"), ".");
+    if (*since == '\0') {
+        return confirm_loss(cli, "This discards any commit that clients make on the new release.");
+    }
+    const char *loss = PHRASE("This DISCARDS every commit since the upgrade, at %s.", SHOWN_TIME(since));
+    if (cli->options[OPTION_YES] != NULL) {
+        say_in(stderr, COLOR_NONE, "%s\n", loss);
+    }
+    return confirm_loss(cli, "%s", loss);
+}
+
+/* Without a kept standby, the old release's files cannot be started any more, and hold nothing to lose. */
+static int confirm_finish(struct cli *cli, const json_t *upgrade)
+{
+    if (is_in(upgrade, "reverted")) {
+        return confirm_loss(
+            cli, "This deletes the data of PostgreSQL %lld, with the commits that the return has discarded.",
+            (long long)number_of(upgrade, "to"));
+    }
+    if (*NODES(ROLE_KEPT) != '\0' && !is_in(upgrade, "finished")) {
+        return confirm_loss(
+            cli, "This deletes the data of PostgreSQL %lld on all hosts, and with it the way back.",
+            (long long)number_of(upgrade, "from"));
+    }
+    return confirm(cli, "This deletes what is left of the release that %s does not run.", cli->arguments[0]);
+}
+
+static int confirm_end(struct cli *cli)
 {
     json_t *cluster = NULL;
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     const json_t *upgrade = json_object_get(cluster, "upgrade");
-    const char *since = text_of(upgrade, "resumed");
-    if (exit_code == EXIT_DONE && *NODES(ROLE_KEPT) != '\0' &&
-        (is_in(upgrade, "upgraded") || is_in(upgrade, "promoting"))) {
-        say_in(stderr, COLOR_NONE,
-               "%s becomes the primary, on PostgreSQL %lld, and the other nodes are cloned from it.\n%s\n",
-               NODES(ROLE_KEPT), (long long)number_of(upgrade, "from"),
-               *since != '\0'
-                   ? PHRASE("This DISCARDS every commit since the upgrade, at %s.", SHOWN_TIME(since))
-                   : "No client has resumed on the new release, so no commit is lost.");
-        exit_code = cli->options[OPTION_YES] != NULL ? EXIT_DONE : ask_to_continue();
+    if (exit_code == EXIT_DONE && *text_of(cluster, "leader") == '\0') { /* Its answer may be out of date. */
+        exit_code = confirm_loss(cli, "This can delete data or discard commits.");
+    } else if (exit_code == EXIT_DONE) {
+        exit_code =
+            cli->options[OPTION_REVERT] != NULL ? confirm_return(cli, upgrade) : confirm_finish(cli, upgrade);
     }
     json_decref(cluster);
     return exit_code;
@@ -160,20 +223,18 @@ static int confirm_return(struct cli *cli)
 static void show_upgraded(const char *name, const json_t *cluster)
 {
     const json_t *upgrade = json_object_get(cluster, "upgrade");
-    char extensions[PHRASE_SIZE] = "";
     say("%s runs PostgreSQL %lld; clients waited for %.1f s\n", name, (long long)number_of(upgrade, "to"),
         (double)number_of(upgrade, "pause_ms") / 1000);
     say("Statistics are being collected%s.\n",
         json_is_object(json_object_get(cluster, "backups")) ? ", and a full backup is being taken" : "");
-    JSON_EACH (extension, json_object_get(upgrade, "outdated_extensions")) {
-        text_join(extensions, sizeof extensions, ", ",
-                  json_is_string(extension) ? json_string_value(extension) : "");
-    }
-    if (*extensions != '\0') {
-        say_problem(stdout, "notice",
-                    PROBLEM(.message = PHRASE("these extensions have a newer version: %s", extensions),
-                            .hint = "Run ALTER EXTENSION ... UPDATE in each database that has them."));
-    }
+    show_items(stdout, "Lost: ", json_object_get(upgrade, "losses"), ".");
+    (void)fflush(stdout);
+    advise_on_subscriptions(json_object_get(upgrade, "losses"),
+                            "the subscriptions are disabled, and would skip rows if you enabled them");
+    show_extensions(json_object_get(upgrade, "outdated_extensions"), "have a newer version",
+                    "Run ALTER EXTENSION ... UPDATE in each database that has them.");
+    show_extensions(json_object_get(upgrade, "stranded_extensions"), "are outdated, and cannot be updated",
+                    "See their manuals. Most have to be dropped and created again.");
     say("When your application works, run \"pgregent upgrade %s --finish\".\n", name);
     if (*NODES(ROLE_KEPT) != '\0') {
         say("Until then %s is out of service, and \"pgregent upgrade %s --revert\" returns to it.\n",
@@ -193,6 +254,11 @@ static int conclude(struct cli *cli, const struct watch *watch)
                             .detail = text_of(upgrade, "waits_for")));
     }
     if (json_is_object(problem)) {
+        if (strcmp(text_of(problem, "reason_code"), REASON_UPGRADE_LOSES) == 0 &&
+            json_array_size(json_object_get(upgrade, "losses")) > 1) {
+            show_items(stderr, "This would be lost: ", json_object_get(upgrade, "losses"),
+                       "."); /* One line may not hold all. */
+        }
         const int exit_code = complain_of(is_set(upgrade, "interrupted_clients") ? EXIT_FAILED : EXIT_REFUSED,
                                           problem_decode(problem));
         say_in(stderr, COLOR_NONE, "%s stays on PostgreSQL %lld, and has lost nothing.\n", name,
@@ -213,6 +279,8 @@ static int conclude(struct cli *cli, const struct watch *watch)
     } else if (is_in(upgrade, "reverted")) {
         say("%s has returned to PostgreSQL %lld. The last primary keeps the data of %lld until \"pgregent upgrade %s --finish\".\n",
             name, from, to, name);
+        advise_on_subscriptions(json_object_get(upgrade, "return_losses"),
+                                "the subscriptions lack the rows that they received on the new release");
     } else if (is_in(upgrade, "finished")) {
         say("the data of PostgreSQL %lld is deleted\n", is_set(upgrade, "reverted") ? to : from);
     } else {
@@ -242,12 +310,7 @@ int run_upgrade(struct cli *cli)
         return complain(EXIT_USAGE, "these options need the new release, as in --to 18");
     }
     int exit_code =
-        options[OPTION_REVERT] != NULL ? confirm_return(cli)
-        : options[OPTION_FINISH] != NULL
-            ? confirm(cli,
-                      "This deletes the data of the release that %s does not run, and with it the way back.",
-                      cli->arguments[0])
-            : EXIT_DONE;
+        options[OPTION_REVERT] != NULL || options[OPTION_FINISH] != NULL ? confirm_end(cli) : EXIT_DONE;
     exit_code = exit_code != EXIT_DONE           ? exit_code
                 : options[OPTION_TO] != NULL     ? begin(cli, &watch.id)
                 : options[OPTION_CANCEL] != NULL ? order(cli, "/cancel", &watch.id)

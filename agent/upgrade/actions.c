@@ -8,7 +8,7 @@
 
 #include "agent/data/places.h"
 #include "agent/lock.h"
-#include "agent/postmaster.h"
+#include "agent/repair/verification.h"
 #include "agent/server/journal.h"
 #include "agent/server/node.h"
 #include "agent/server/primary.h"
@@ -72,6 +72,9 @@ static void flush(struct job *job)
         PQclear(upgrade_ask(job, "postgres", "CHECKPOINT"));
         took_ms = clock_now_ms() - begun_ms;
     }
+    /* The plan may be an hour old. */
+    losses_require_named(job);
+    configuration_copy(job);
 }
 
 /* @state: what a clean shutdown leaves in pg_control. Returns the position of its last checkpoint. */
@@ -83,6 +86,8 @@ static uint64_t stop_cleanly(struct job *job, enum control_state state)
     if (control_read_state(job->data) != state || !wal_open(job, job->data, &wal)) {
         upgrade_refuse(job, "PostgreSQL did not shut down cleanly", NULL, "See its log.");
     }
+    state_note(job, json_pack("{s:b, s:I}", "has_checksums", wal.has_checksums, "stopped_ns",
+                              (json_int_t)link_read_time(CONTROL_FILE(job->data))));
     return wal.checkpoint_lsn;
 }
 
@@ -93,6 +98,7 @@ static void stop(struct job *job)
         server_write_fence(job);
         return;
     }
+    losses_require_named(job);
     if (job->version >= 17 && json_is_true(json_object_get(job->arguments, "accepts_loss"))) {
         PQclear(local_ask(
             job,
@@ -198,53 +204,37 @@ static void link_server(struct job *job)
     places_sync(job, job->data);
 }
 
-/* PostgreSQL 18 carries most statistics over, but not the counters by which autovacuum knows what to do. */
-static void collect_statistics(struct job *job)
+static json_t *list_extensions(struct job *job, bool has_path)
 {
-    struct postmaster postmaster;
-    char host[PATH_MAX];
-    job_answer(job);
-    lock_release();
-    (void)postmaster_read(job->data, &postmaster);
-    for (const char *const *option =
-             ARGUMENTS("--analyze-in-stages", job->version >= 18 ? "--analyze-only" : NULL);
-         *option != NULL; option++) {
-        struct program program = {
-            .arguments = ARGUMENTS(
-                TEXT("%s/vacuumdb", job->bin), "--all", "--quiet", "--jobs=2", "--host",
-                postmaster_host(&postmaster, job->data, host), "--port", TEXT("%u", postmaster.port), *option,
-                job->version >= 18 && ends_with(*option, "stages") ? "--missing-stats-only" : NULL),
-            .is_apart = true,
-            .has_no_deadline = true};
-        if (program_run(job, &program) != 0) {
-            job_try_later(job, PROBLEM(.code = REASON_UPGRADE_FAILED,
-                                       .message = "vacuumdb could not collect the statistics",
-                                       .detail = last_lines(program.output, 2)));
-        }
+    json_t *found = json_object(), *names = json_array(), *ignored;
+    const char *name;
+    upgrade_ask_all(job,
+                    TEXT("SELECT name FROM pg_available_extensions WHERE installed_version <> default_version"
+                         " AND %s EXISTS (SELECT FROM pg_extension_update_paths(name) WHERE path IS NOT NULL"
+                         " AND source = installed_version AND target = default_version)",
+                         has_path ? "" : "NOT"),
+                    found);
+    json_object_foreach(found, name, ignored)
+    {
+        (void)json_array_append_new(names, json_printable(name));
     }
-    job_say(job, "collected the statistics of all databases");
+    json_decref(found);
+    return names;
 }
-
-static int upgrade_lock;
 
 static void tidy(struct job *job)
 {
+    struct primary primary;
+    char why[PHRASE_SIZE];
     json_decref(side_ask_root(job, "reload", 0));
     link_remove_bundle(job);
     if (json_text_is(json_object_get(job->arguments, "primary"), "name", job->node)) {
-        json_t *found = json_object(), *names = json_array(), *ignored;
-        const char *name;
-        upgrade_ask_all(job,
-                        "SELECT name FROM pg_available_extensions WHERE installed_version <> default_version",
-                        found);
-        json_object_foreach(found, name, ignored)
-        {
-            (void)json_array_append_new(names, json_printable(name));
-        }
-        json_decref(found);
-        job->result = json_pack("{s:o}", "extensions", names);
-        (void)close(upgrade_lock);
-        collect_statistics(job);
+        job->result = json_pack("{s:o, s:o}", "extensions", list_extensions(job, true), "stranded_extensions",
+                                list_extensions(job, false));
+    } else if (state_has_role(
+                   ROLE_LINKED)) { /* The agent has probably begun, and `status` shows the outcome. */
+        upgrade_choose_login(job, &primary);
+        (void)verification_run(job, &primary, why);
     }
 }
 
@@ -280,7 +270,7 @@ static const struct action {
 static void take_turn(struct job *job, bool ends)
 {
     const char *state_dir = job->config->state_dir;
-    while ((upgrade_lock = lock_take(state_dir, LOCK_NAME)) < 0) {
+    while (lock_take(state_dir, LOCK_NAME) < 0) {
         job_require(job, errno == EAGAIN, "lock", state_dir);
         const pid_t holder = lock_find_holder(state_dir, LOCK_NAME);
         state_load(job);
@@ -296,6 +286,10 @@ void verb_upgrade(struct job *job)
     const struct action *action = actions;
     const uint64_t id = json_count_at(job->arguments, "id");
     log_configure(job->config->log_level, job->config->log_format == AGENT_LOG_JSON);
+    if (json_text_is(job->arguments, "action", "analyze")) { /* It may outlast the state. */
+        statistics_collect(job);
+        return;
+    }
     while (!json_text_is(job->arguments, "action", action->name)) {
         if (++action == actions + sizeof actions / sizeof actions[0]) {
             job_refuse(job,

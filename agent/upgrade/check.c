@@ -1,6 +1,7 @@
 /* The action `check`: finds what would make the upgrade fail on this host, while the old server keeps serving. */
 #include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -8,6 +9,7 @@
 
 #include "agent/configure/check.h"
 #include "agent/data/places.h"
+#include "agent/repair/integrity.h"
 #include "agent/repository/store.h"
 #include "agent/server/node.h"
 #include "agent/server/server.h"
@@ -154,22 +156,81 @@ static void require_no_old_paths(struct job *job)
     PQclear(rows);
 }
 
-/* --- On the primary */
-
-static json_t *list_column(struct job *job, const char *sql)
+/* The old directories are deleted in the end, and the new data directory gets no disks of its own. */
+static void require_plain_layout(struct job *job)
 {
-    json_t *list = json_array();
-    PGresult *rows = upgrade_ask(job, "postgres", sql);
-    for (int row = 0; row < PQntuples(rows); row++) {
-        (void)json_array_append_new(list, json_printable(PQgetvalue(rows, row, 0)));
+    struct names links;
+    char place[PATH_MAX], config[PATH_MAX];
+    job_require(job, realpath(dirname(TEXT("%s", job->config->config_file)), config) != NULL, "find",
+                job->config->config_file);
+    places_require_movable(job);
+    places_list_links(job->data, &links);
+    for (size_t i = 0; i < links.n; i++) {
+        job_require(job, realpath(TEXT("%s/%s", job->data, links.list[i]), place) != NULL, "follow",
+                    links.list[i]);
+        for (const char *const *doomed = ARGUMENTS(job->data, config); *doomed != NULL; doomed++) {
+            if (starts_with(TEXT("%s/", place), TEXT("%s/", *doomed))) {
+                upgrade_refuse(
+                    job,
+                    PHRASE("the %s %s is inside %s, which is deleted with the old release",
+                           strcmp(links.list[i], "pg_wal") == 0 ? "WAL directory" : "tablespace", place,
+                           *doomed),
+                    NULL,
+                    PHRASE("On each such host in turn, stop PostgreSQL, move that directory out, and "
+                           "point the link %s at it.",
+                           links.list[i]));
+            }
+        }
     }
-    PQclear(rows);
-    return list;
+    names_release(&links);
 }
+
+/* --- On a standby */
+
+/* It keeps its pages, and gets the primary's pg_control. */
+static void compare_checksums(struct job *job, struct primary *primary, json_t *losses)
+{
+    struct wal wal;
+    char *setting = primary_ask(job, primary, "SHOW data_checksums");
+    if (setting == NULL) {
+        primary_fail(job, primary, "could not read data_checksums on", NULL);
+    }
+    const bool has_primary = strcmp(setting, "on") == 0;
+    free(setting);
+    job_require(job, wal_open(job, job->data, &wal), "read", CONTROL_FILE(job->data));
+    if (has_primary && !wal.has_checksums && !state_has_role(ROLE_CLONED)) {
+        upgrade_refuse(job, PHRASE("it has no data checksums, and the primary %s has", primary->name),
+                       "Its tables would be unreadable after the upgrade.",
+                       "Stop PostgreSQL there, run \"pg_checksums --enable\", and start it again.");
+    }
+    if (!has_primary && wal.has_checksums) {
+        (void)json_array_append_new(
+            losses, json_sprintf("the data checksums of %s, since the primary has none", job->node));
+    }
+}
+
+/* The upgraded server has these very files. */
+static void check_standby(struct job *job, json_t *losses)
+{
+    struct primary primary;
+    char why[PHRASE_SIZE];
+    upgrade_choose_login(job, &primary);
+    compare_checksums(job, &primary, losses);
+    const enum integrity outcome =
+        state_has_role(ROLE_CLONED) ? INTEGRITY_SOUND : integrity_check(job, &primary, why);
+    if (outcome != INTEGRITY_SOUND) {
+        upgrade_refuse(job, why, NULL,
+                       outcome == INTEGRITY_DAMAGED
+                           ? PHRASE("Run \"pgregent node reclone %s\" first.", job->node)
+                           : NULL);
+    }
+}
+
+/* --- On the primary */
 
 static json_t *list_initdb_options(struct job *job)
 {
-    return list_column(
+    return upgrade_list(
         job,
         TEXT(
             "SELECT unnest(array_remove(ARRAY['--username=' || (SELECT rolname FROM pg_roles WHERE oid = 10),"
@@ -180,22 +241,9 @@ static json_t *list_initdb_options(struct job *job)
             " FROM pg_database WHERE datname = 'template0'"));
 }
 
-static json_t *list_losses(struct job *job)
-{
-    return list_column(
-        job,
-        job->version >= 17
-            ? "SELECT format('the logical replication slot %s, which %s', slot_name, CASE WHEN invalidation_reason"
-              " IS NULL THEN 'has no consumer and is behind' ELSE 'is invalid' END)"
-              " FROM pg_replication_slots WHERE " IS_STALE_SLOT_SQL
-            : "SELECT 'the logical replication slot ' || slot_name FROM pg_replication_slots"
-              " WHERE slot_type = 'logical' AND NOT temporary"
-              " UNION ALL SELECT 'the progress of the subscription ' || subname FROM pg_subscription");
-}
-
 static bool has_own_archive(struct job *job)
 {
-    json_t *commands = list_column(
+    json_t *commands = upgrade_list(
         job, "SELECT setting FROM pg_settings WHERE name IN ('archive_command', 'archive_library')"
              " AND setting <> '' AND current_setting('archive_mode') <> 'off'");
     bool has = false;
@@ -209,8 +257,10 @@ static bool has_own_archive(struct job *job)
 static void check_primary(struct job *job)
 {
     side_aim(job, OLD);
-    (void)json_object_update_new(job->result, json_pack("{s:o, s:b}", "losses", list_losses(job),
+    (void)json_object_update_new(job->result, json_pack("{s:o, s:b}", "return_losses",
+                                                        losses_shorten(losses_list_of_return(job)),
                                                         "has_own_archive", has_own_archive(job)));
+    losses_warn_of_primary(job);
     convert_run(job, side_text(OLD, "data_dir"), side_text(NEW, "data_dir"), "--check");
     job_step(job, "upgrade.checked");
     (void)json_object_set_new(job->result, "rehearsal_ms", json_integer((json_int_t)convert_rehearse(job)));
@@ -242,10 +292,15 @@ static void claim(struct job *job)
 void upgrade_check(struct job *job)
 {
     json_t *needs = json_object();
+    if (!json_is_true(json_object_get(job->arguments, "verify"))) {
+        upgrade_refuse(job, "the leading controller has an older release of pgregent than this agent", NULL,
+                       "Upgrade pgregent on all hosts first.");
+    }
     claim(job);
     side_aim(job, NEW);
     require_programs(job);
     side_aim(job, OLD);
+    require_plain_layout(job);
     require_links(job);
     require_room(job);
     require_no_old_paths(job);
@@ -255,8 +310,15 @@ void upgrade_check(struct job *job)
         " WHERE oid >= 16384 AND prolang = 13 AND probin IS NOT NULL"
         " UNION SELECT 'library ' || plugin FROM pg_replication_slots WHERE database = current_database()",
         needs);
-    job->result = json_pack("{s:i, s:I}", "from", (int)job->version, "wait_limit_ms",
-                            (json_int_t)hold_find_limit_ms(job));
+    json_t *losses = losses_list(job);
+    job->result = json_pack("{s:b, s:i, s:I, s:[]}", "verify", true, "from", (int)job->version,
+                            "wait_limit_ms", (json_int_t)hold_find_limit_ms(job), "warnings");
+    if (!state_has_role(ROLE_PRIMARY)) {
+        check_standby(job, losses);
+    }
+    state_note(job, json_pack("{s:o}", "losses", json_deep_copy(losses)));
+    (void)json_object_set_new(job->result, "losses", losses_shorten(losses));
+    statistics_prepare(job);
     if (state_has_role(ROLE_PRIMARY)) {
         state_note(job, json_pack("{s:o}", "initdb", list_initdb_options(job)));
         convert_initdb(job, NEW, side_text(NEW, "data_dir"), json_text_at(upgrade_state, "wal"));
@@ -270,4 +332,5 @@ void upgrade_check(struct job *job)
     if (state_has_role(ROLE_PRIMARY)) {
         check_primary(job);
     }
+    (void)losses_shorten(json_object_get(job->result, "warnings"));
 }

@@ -91,7 +91,9 @@ static void rewrite_paths(struct job *job, const char *path)
 
 static void copy_entry(struct job *job, const char *from, const char *to)
 {
-    upgrade_run(job, &(struct program){.arguments = ARGUMENTS("cp", "-RT", "--preserve=mode", from, to)},
+    upgrade_run(job,
+                &(struct program){
+                    .arguments = ARGUMENTS("cp", "-RT", "--remove-destination", "--preserve=mode", from, to)},
                 PHRASE("could not copy %s", from));
     rewrite_paths(job, to);
 }

@@ -15,11 +15,13 @@
 #include "base/json_each.h"
 
 /* A temporary server has the node's configuration, because extensions and the number of locks matter. But it starts
- * quickly beside the real one, shares no file with it, and waits for no standby. WAL keeps its marks for the archiver. */
+ * quickly beside the real one, shares no file with it, and waits for no standby. WAL keeps its marks for the archiver.
+ * No subscription, background worker or login trigger runs there: the standbys would lack what it writes. */
 #define TEMPORARY_OPTIONS                                                                                    \
     "-c shared_buffers=256MB -c huge_pages=off -c external_pid_file= -c logging_collector=off"               \
     " -c log_destination=stderr -c log_statement=none -c synchronous_standby_names= -c archive_command="     \
-    " -c default_transaction_read_only=off -c session_preload_libraries= -c lc_messages=C"
+    " -c default_transaction_read_only=off -c session_preload_libraries= -c lc_messages=C"                   \
+    " -c max_worker_processes=0 -c max_logical_replication_workers=0"
 
 static const char *find_superuser(void)
 {
@@ -51,7 +53,8 @@ static char *configure(struct job *job, const char *side, const char *data, char
                                   side_text(side, "config_file"), data),
                              false),
                 "write", file);
-    return text_format(ret_options, PATH_MAX, "-c config_file=%s " TEMPORARY_OPTIONS "%s%s%s", file,
+    return text_format(ret_options, PATH_MAX, "-c config_file=%s " TEMPORARY_OPTIONS "%s%s%s%s", file,
+                       version >= 17 ? " -c event_triggers=off" : "",
                        version < 15 ? " -c stats_temp_directory=pg_stat_tmp" : " -c archive_library=",
                        strcmp(side, NEW) == 0 ? " -c archive_mode=off" : "",
                        strcmp(data, side_text(side, "data_dir")) != 0 ? " -c archive_mode=off -c ssl=off"
@@ -61,7 +64,34 @@ static char *configure(struct job *job, const char *side, const char *data, char
 /* pg_upgrade ends with a paragraph about the failure, and names a file that has the objects or the server's error. */
 struct verdict {
     char text[PHRASE_SIZE], file[PATH_MAX];
+    char warning[PHRASE_SIZE]; /* That is being read. */
 };
+
+static void end_warning(struct job *job, struct verdict *verdict)
+{
+    if (*verdict->warning != '\0') {
+        losses_warn(job, verdict->warning);
+    }
+    *verdict->warning = '\0';
+}
+
+/* A check that ends in "warning" is followed by a paragraph, up to the next check or heading. */
+static void read_warning(struct job *job, struct verdict *verdict, const char *line)
+{
+    const bool is_check = *line != ' ' && strstr(line, "   ") != NULL;
+    const bool begins = ends_with(line, " warning") || starts_with(line, "WARNING:");
+    if (begins || is_check ||
+        matches_any(ARGUMENTS("[*]*", "Performing *", "Upgrade Complete", "If pg_upgrade fails*"), line)) {
+        end_warning(job, verdict);
+    }
+    if (starts_with(line, "WARNING:")) {
+        (void)text_format(verdict->warning, PHRASE_SIZE, "pg_upgrade: %s", line);
+    } else if (begins) {
+        (void)text_format(verdict->warning, PHRASE_SIZE, "pg_upgrade: warning:");
+    } else if (*verdict->warning != '\0' && *line != '\0') {
+        text_join(verdict->warning, PHRASE_SIZE, " ", line + strspn(line, " "));
+    }
+}
 
 static bool on_line(struct job *job, void *data, const char *line)
 {
@@ -69,6 +99,7 @@ static bool on_line(struct job *job, void *data, const char *line)
     const char *name =
         starts_with(line, "    ") ? line + strspn(line, " ") : text_after(line, "few lines of \"");
     const size_t length = strcspn(name, "\"");
+    read_warning(job, verdict, line);
     if (ends_with(line, " ok") || ends_with(line, " fatal") || starts_with(line, "*failure*")) {
         *verdict->text = '\0';
     } else if (length > 0 && *verdict->file == '\0' &&
@@ -130,6 +161,7 @@ void convert_run(struct job *job, const char *old, const char *new, const char *
     if (program_run(job, &program) != 0) {
         explain(job, &verdict, option);
     }
+    end_warning(job, &verdict);
     names_release(&arguments);
 }
 

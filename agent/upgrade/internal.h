@@ -6,8 +6,10 @@
  *     old, new              each server's version, data_dir, bin_dir, config_file and service
  *     old_identifier        its system identifier
  *     initdb, wal           the options of the new server's initdb, and its directory for WAL if that is elsewhere
+ *     losses                those that the plan has named for this node
  *     is_undone             no action that leads on is taken any more
  *     is_stopped            the old server has been stopped, as a standby at the primary's last checkpoint
+ *     has_checksums, stopped_ns   by its pg_control then, and the time of that file
  *     slots                 the physical ones that the new primary gets
  *     is_linked, timeline   the new server is complete, and on that timeline
  *     is_switched           the agent manages the new server
@@ -21,6 +23,7 @@
 
 #include <libpq-fe.h>
 
+#include "agent/server/primary.h"
 #include "agent/worker/program.h"
 #include "base/json_stream.h"
 #include "cluster/upgrade.h"
@@ -65,8 +68,31 @@ bool upgrade_is_abandoned(struct job *job, void *data); /* For program.should_st
 void upgrade_run(struct job *job, struct program *program, const char *failure);
 /* As a superuser, for as long as the leader waits. The caller clears the result. */
 PGresult *upgrade_ask(struct job *job, const char *database, const char *sql);
+/* The first column of the rows, in the database postgres. */
+json_t *upgrade_list(struct job *job, const char *sql);
+#define OPEN_DATABASES_SQL "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
 /* Adds the first column of the rows from all databases to @found, as keys. The value is one of those databases. */
 void upgrade_ask_all(struct job *job, const char *sql, json_t *found);
+
+/* A standby's login to the primary, although it may stream from another one. */
+void upgrade_choose_login(struct job *job, struct primary *ret_primary);
+
+/* --- losses.c. The lists are arrays of text. */
+
+json_t *losses_list(struct job *job);
+json_t *losses_list_of_return(struct job *job);
+/* Cuts @list to a length that the controllers can store, and returns it. */
+json_t *losses_shorten(json_t *list);
+/* Refuses unless the state has all that losses_list() finds now. */
+void losses_require_named(struct job *job);
+/* These log a warning, and add it to any "warnings" in the job's result. */
+void losses_warn(struct job *job, const char *text);
+void losses_warn_of_primary(struct job *job);
+
+/* --- statistics.c */
+
+void statistics_prepare(struct job *job); /* On the old release. */
+void statistics_collect(struct job *job);
 
 /* --- removal.c */
 
@@ -106,7 +132,9 @@ uint32_t convert_begin_timeline(struct job *job);
 
 /* --- link.c */
 
-/* On the primary, while the new server is down. */
+/* When pg_control was last written at @path, in nanoseconds. 0: it is missing. */
+int64_t link_read_time(const char *path);
+/* On the primary, while the new server is down. It refuses if a file that the standbys link has changed since the stop. */
 void link_write_bundle(struct job *job);
 void link_list_init_forks(struct names *ret_paths);
 void link_remove_bundle(struct job *job);

@@ -28,6 +28,9 @@ struct walk {
     struct job *job;
     json_t *shared; /* The paths of the old server, by INODE_KEY(). */
     uint64_t mark;
+    int64_t stopped_ns, now_ns,
+        changed_ns; /* The last is that of the shared file that was written last in between. */
+    char changed[PHRASE_SIZE];
     struct names *found;
     FILE *out;
     char segment[SEGMENT_NAME_SIZE];
@@ -53,10 +56,28 @@ static void walk_from(struct walk *walk, const char *path, unsigned depth)
     }
 }
 
+static int64_t modified_ns(const struct stat *status)
+{
+    return status->st_mtim.tv_sec * 1000000000 + status->st_mtim.tv_nsec;
+}
+
+int64_t link_read_time(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 ? modified_ns(&status) : 0;
+}
+
+/* A time in the future comes from a clock that was wrong once. */
 static bool note_shared(struct walk *walk, const char *path, const struct stat *status)
 {
-    if (S_ISREG(status->st_mode) && status->st_nlink > 1) {
-        (void)json_object_set_new(walk->shared, INODE_KEY(status), json_string(path));
+    if (!S_ISREG(status->st_mode) || status->st_nlink == 1) {
+        return true;
+    }
+    (void)json_object_set_new(walk->shared, INODE_KEY(status), json_string(path));
+    const int64_t written_ns = modified_ns(status);
+    if (written_ns > walk->stopped_ns && written_ns <= walk->now_ns && written_ns > walk->changed_ns) {
+        walk->changed_ns = written_ns;
+        (void)text_format(walk->changed, sizeof walk->changed, "%s", path);
     }
     return true;
 }
@@ -145,17 +166,37 @@ static bool pack(struct walk *walk, const char *path, const struct stat *status)
     return strcmp(path, "pg_replslot") != 0 && strcmp(path, "pg_stat") != 0;
 }
 
+/* The standbys link their copies of these files, so none may have been written since all servers stopped. The old server can
+ * go on after a write of its own. One of the new server does harm only if there are standbys, and rules the old one out. */
+static void require_unchanged(struct job *job, const struct walk *walk)
+{
+    const bool is_by_new =
+        walk->changed_ns > link_read_time(RETIRED_CONTROL_FILE(side_text(OLD, "data_dir")));
+    if (walk->changed_ns == 0 ||
+        (is_by_new && !json_is_true(json_object_get(job->arguments, "has_standbys")))) {
+        return;
+    }
+    state_note(job, json_pack("{s:b}", "is_unsound", is_by_new));
+    upgrade_refuse(
+        job, PHRASE("the file %s was written while pg_upgrade ran", walk->changed),
+        "The standbys would lack that change.",
+        "Look for an extension in shared_preload_libraries, or another program, that writes to tables.");
+}
+
 void link_write_bundle(struct job *job)
 {
     struct names own, entries;
     struct wal wal;
     struct walk walk = {.side = OLD, .visit = note_shared, .job = job, .shared = json_object()};
     const char *path = TEXT("%s/" BUNDLE, job->data);
-    walk_from(&walk, "base", 0);
-    walk_from(&walk, "pg_tblspc", 0);
     journal_make_directory(job);
     job_require(job, wal_open(job, job->data, &wal) && (walk.out = fopen(path, "we")) != NULL, "create",
                 path);
+    walk.stopped_ns = json_integer_value(json_object_get(upgrade_state, "stopped_ns"));
+    walk.now_ns = link_read_time(path);
+    walk_from(&walk, "base", 0);
+    walk_from(&walk, "pg_tblspc", 0);
+    require_unchanged(job, &walk);
     (void)wal_segment_name(&wal, (struct position){wal_newest_timeline(&wal), wal.checkpoint_lsn},
                            walk.segment);
     walk.side = NEW;
@@ -256,14 +297,11 @@ static void unpack(struct job *job, FILE *in, const struct bundle_entry *entry, 
     }
 }
 
-/* The standby may have streamed from another one. */
 static PGconn *connect_to_primary(struct job *job, char ret_conninfo[CONNINFO_TEXT_SIZE])
 {
-    char own[SETTING_VALUE_SIZE], text[CONNINFO_TEXT_SIZE];
-    struct primary upstream = {0}, primary;
-    (void)pg_conninfo_parse(settings_find(TEXT("%s/" AUTO_CONF, job->data), "primary_conninfo", own),
-                            &upstream.replication);
-    primary_lend_login(&upstream, json_object_get(job->arguments, "primary"), &primary);
+    char text[CONNINFO_TEXT_SIZE];
+    struct primary primary;
+    upgrade_choose_login(job, &primary);
     (void)pg_conninfo_format(&primary.replication, ret_conninfo, CONNINFO_TEXT_SIZE);
     const char *password = login_format(primary_database(job, &primary), "pgregent_upgrade", text);
     return PQconnectdbParams((const char *[]){"dbname", "password", "replication", NULL},
@@ -276,6 +314,7 @@ void link_from_primary(struct job *job)
     char line[3 * BUNDLE_PATH_SIZE], conninfo[CONNINFO_TEXT_SIZE];
     struct bundle_entry entry = {0};
     struct stat old;
+    struct wal wal;
     configuration_copy_altered(job);
     job_require(job, stat(side_text(OLD, "data_dir"), &old) == 0 && chmod(job->data, old.st_mode & 0750) == 0,
                 "change the mode of", job->data);
@@ -297,6 +336,13 @@ void link_from_primary(struct job *job)
     }
     (void)fclose(in);
     PQfinish(download.connection);
+    /* They may have been turned on or off since the check. */
+    if (!wal_open(job, job->data, &wal) || (wal.has_checksums && !state_has("has_checksums"))) {
+        upgrade_refuse(
+            job,
+            "the primary's pg_control does not suit the files of this standby, which has no data checksums",
+            NULL, NULL);
+    }
     job_say(job, "linked the tables to %" PRIu64 " MB of new catalogs", download.offset >> 20);
     state_note(job, json_pack("{s:b}", "is_linked", true));
 }

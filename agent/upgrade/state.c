@@ -1,4 +1,5 @@
 /* The state of an upgrade on this node, and its two servers. */
+#define _GNU_SOURCE /* strcasestr() */
 #include <errno.h>
 #include <libgen.h>
 #include <signal.h>
@@ -167,8 +168,19 @@ bool upgrade_is_abandoned(struct job *job, void *data)
     return job_is_abandoned();
 }
 
+static bool pass_warning_on(struct job *job, void *data, const char *line)
+{
+    const char *warning = strcasestr(line, "warning:");
+    if (warning != NULL) {
+        losses_warn(job, PHRASE("%s: %s", (const char *)data, warning));
+    }
+    return false;
+}
+
 void upgrade_run(struct job *job, struct program *program, const char *failure)
 {
+    program->data = basename(TEXT("%s", program->arguments[0]));
+    program->on_line = pass_warning_on;
     program->should_stop = upgrade_is_abandoned;
     program->is_apart = true; /* Whoever takes the node's lock next would kill a temporary server. */
     if (program_run(job, program) != 0) {
@@ -188,10 +200,27 @@ PGresult *upgrade_ask(struct job *job, const char *database, const char *sql)
     return result;
 }
 
+json_t *upgrade_list(struct job *job, const char *sql)
+{
+    json_t *list = json_array();
+    PGresult *rows = upgrade_ask(job, "postgres", sql);
+    for (int row = 0; row < PQntuples(rows); row++) {
+        (void)json_array_append_new(list, json_printable(PQgetvalue(rows, row, 0)));
+    }
+    PQclear(rows);
+    return list;
+}
+
+void upgrade_choose_login(struct job *job, struct primary *ret_primary)
+{
+    struct primary upstream;
+    primary_use_upstream(job, &upstream);
+    primary_lend_login(&upstream, json_object_get(job->arguments, "primary"), ret_primary);
+}
+
 void upgrade_ask_all(struct job *job, const char *sql, json_t *found)
 {
-    PGresult *databases = upgrade_ask(
-        job, "postgres", "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
+    PGresult *databases = upgrade_ask(job, "postgres", OPEN_DATABASES_SQL);
     for (int i = 0; i < PQntuples(databases); i++) {
         PGresult *rows = upgrade_ask(job, PQgetvalue(databases, i, 0), sql);
         for (int row = 0; row < PQntuples(rows); row++) {

@@ -271,7 +271,8 @@ static bool choose_restored(struct core *core, struct commands *out)
     }
     if (seen == NULL && core->now_ms - core->epoch_since_ms < view_stale_after_ms(core)) {
         return wait_because(core, .code = "recovery_running", .subject = name,
-                            .message = PHRASE("waiting for %s, which has the restored data", name));
+                            .message = PHRASE("waiting for %s, which has the %s data", name,
+                                              core->record.recovery.upgrades ? "upgraded" : "restored"));
     }
     return reason_block(
         core, RECOVERY_FAILOVER, "restore is blocked: ",

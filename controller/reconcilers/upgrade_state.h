@@ -43,9 +43,10 @@ struct upgrade_state {
     int64_t held_ms, resumed_ms;    /* Wall clock */
     bool was_paused;                /* The outage has begun. */
     bool has_own_archive, has_reverted;
-    json_t *losses, *extensions; /* Arrays of text. */
-    json_t *problem;             /* Why it failed, or why the return did. */
-    uint32_t pending;            /* A nodeset. */
+    bool needs_statistics;
+    json_t *losses, *return_losses, *warnings, *extensions, *stranded_extensions; /* Arrays of text. */
+    json_t *problem;  /* Why it failed, or why the return did. */
+    uint32_t pending; /* A nodeset. */
 };
 
 extern const struct schema upgrade_state_schema;

@@ -237,7 +237,7 @@ def test_two_nodes_whose_data_and_wal_have_disks_of_their_own(lab):
     client = site.client()
     assert "only a backup leads back" in site.cli(UPGRADE)
     site.wait_end("upgraded")
-    site.cli("upgrade --finish")
+    site.cli("upgrade --finish --yes")
     for machine in site.hosts:
         machine.use(NEWEST)
         machine.data = f"/var/lib/postgresql/16/main/postgresql-{NEWEST}"
@@ -316,7 +316,7 @@ def test_host_joins_while_a_standby_is_kept(lab):
     db4.install()
     db4.run("install -d -o postgres -g postgres -m 700 /srv/slow")
     db4.run("pgregent join --yes", typed=TOKEN.search(site.cli("invite"))[1])
-    site.cli("upgrade --finish")
+    site.cli("upgrade --finish --yes")
     site.wait_end("finished")
     site.cli("switchover main --to db4 --yes --wait")
     site.cli("status --wait")

@@ -77,7 +77,7 @@ class Upgradable(BackedUp):
         return output
 
     def finish(self, version: str = NEWEST) -> None:
-        self.cli("upgrade --finish")
+        self.cli("upgrade --finish --yes")
         self.use(version)
         self.check_tidy()
 

@@ -21,8 +21,8 @@ struct calls {
 
 struct upgrade {
     const struct reconciler_host *host;
-    struct runner runner, order;
-    struct calls calls;
+    struct runner runner, order, statistics;
+    struct calls calls, statistics_calls;
     bool is_asking; /* The upgrade itself is making a request. */
     /* Of the present step: */
     bool has_failed;
@@ -48,6 +48,14 @@ void calls_release(struct calls *calls);
 
 /* The nodes that had @role, or any if that is NULL, and are still in the cluster. */
 nodeset upgrade_find_nodes(const struct core *core, const struct upgrade_state *state, const char *role);
+
+/* --- statistics.c */
+
+extern const struct operation statistics_operation;
+bool statistics_are_due(const struct upgrade *upgrade, const struct core *core,
+                        const struct upgrade_state *state);
+void statistics_report(const struct upgrade *upgrade, const struct core *core,
+                       struct reconciler_report *report);
 
 /* --- steps.c */
 

@@ -133,8 +133,7 @@ static enum upgrade_step decide(struct upgrade *upgrade, const struct core *core
                      .hint = step == UPGRADE_UPGRADED ? "Use --finish or --revert." : NULL);
     } else if (upgrade_find_nodes(core, state, ROLE_KEPT) == 0) {
         (void)refuse(.code = REASON_UPGRADE_FAILED, .message = "no standby was kept on the old release",
-                     .hint =
-                         "Restore a backup from before the upgrade: see docs/reference/major-upgrade.md.");
+                     .hint = "\"pgregent restore --beside\" can read a backup from before the upgrade.");
     } else if (conflicts_find(upgrade->host, core, INTENT_REVERT, &why)) {
         (void)runner_refuse(&upgrade->order, problem_borrow(&why));
     } else {

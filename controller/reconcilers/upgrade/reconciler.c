@@ -15,6 +15,7 @@ static void open_upgrade(void *self, const struct reconciler_scope *scope)
     upgrade->host = scope->host;
     runner_open(&upgrade->order, scope, &order, upgrade);
     runner_open(&upgrade->runner, scope, &upgrade_operation, upgrade);
+    runner_open(&upgrade->statistics, scope, &statistics_operation, upgrade);
 }
 
 /* An agent ends pg_upgrade when its caller hangs up. */
@@ -24,6 +25,9 @@ static void tick(void *self, const struct core *core)
     if (upgrade->calls.job != NULL && !runner_is_current(&upgrade->runner, core)) {
         calls_cancel(&upgrade->calls);
     }
+    if (!runner_is_current(&upgrade->statistics, core)) {
+        calls_cancel(&upgrade->statistics_calls);
+    }
     if (upgrade->runner.mark != 0 && upgrade->runner.job.state != JOB_IDLE) {
         upgrade->host->end_rest(upgrade->host->data, core->cluster);
     }
@@ -32,9 +36,15 @@ static void tick(void *self, const struct core *core)
 static void stop_calling(void *self)
 {
     calls_release(&((struct upgrade *)self)->calls);
+    calls_release(&((struct upgrade *)self)->statistics_calls);
 }
 
-static json_t *show(const struct core *core, const struct upgrade_state *state, const char *waits_for)
+static json_t *show_list(const json_t *list)
+{
+    return list != NULL ? json_deep_copy(list) : json_array();
+}
+
+static json_t *show(const struct upgrade *upgrade, const struct core *core, const struct upgrade_state *state)
 {
     json_t *pending = json_array();
     for (uint32_t i = 0; i < core->n_slots; i++) {
@@ -42,19 +52,26 @@ static json_t *show(const struct core *core, const struct upgrade_state *state, 
             (void)json_array_append_new(pending, json_string(core->record.nodes[i].spec.name));
         }
     }
-    return json_pack(
-        "{s:I, s:s, s:o, s:o, s:i, s:i, s:b, s:o, s:o, s:o?, s:o?, s:o, s:o, s:b, s:b, s:b, s:o, s:o, s:o?}",
-        "id", (json_int_t)state->id, "state", upgrade_step_names[state->step], "operator",
-        fields_encode_optional(state->operator_name), "time", report_time(state->time_ms), "from",
-        (int)state->from, "to", (int)state->to, "confirmed", state->confirmed, "roles",
-        json_deep_copy(state->roles), "waits_for", fields_encode_optional(waits_for), "expected_pause_ms",
-        state->expected_ms != 0 ? json_integer((json_int_t)state->expected_ms) : NULL, "pause_ms",
-        state->pause_ms != 0 ? json_integer((json_int_t)state->pause_ms) : NULL, "resumed",
-        report_time(state->resumed_ms), "losses",
-        state->losses != NULL ? json_deep_copy(state->losses) : json_array(), "has_own_archive",
-        state->has_own_archive, "interrupted_clients", state->was_paused, "reverted", state->has_reverted,
-        "outdated_extensions", state->extensions != NULL ? json_deep_copy(state->extensions) : json_array(),
-        "pending", pending, "problem", json_deep_copy(state->problem));
+    json_t *shown =
+        json_pack("{s:I, s:s, s:o, s:o, s:i, s:i, s:b, s:o, s:o, s:o?, s:o?, s:o, s:b, s:b, s:b, s:o, s:o?}",
+                  "id", (json_int_t)state->id, "state", upgrade_step_names[state->step], "operator",
+                  fields_encode_optional(state->operator_name), "time", report_time(state->time_ms), "from",
+                  (int)state->from, "to", (int)state->to, "confirmed", state->confirmed, "roles",
+                  json_deep_copy(state->roles), "waits_for",
+                  fields_encode_optional(runner_waits_for(&upgrade->runner, core)), "expected_pause_ms",
+                  state->expected_ms != 0 ? json_integer((json_int_t)state->expected_ms) : NULL, "pause_ms",
+                  state->pause_ms != 0 ? json_integer((json_int_t)state->pause_ms) : NULL, "resumed",
+                  report_time(state->resumed_ms), "has_own_archive", state->has_own_archive,
+                  "interrupted_clients", state->was_paused, "reverted", state->has_reverted, "pending",
+                  pending, "problem", json_deep_copy(state->problem));
+    (void)json_object_set_new(shown, "losses", show_list(state->losses));
+    (void)json_object_set_new(shown, "return_losses", show_list(state->return_losses));
+    (void)json_object_set_new(shown, "warnings", show_list(state->warnings));
+    (void)json_object_set_new(shown, "outdated_extensions", show_list(state->extensions));
+    (void)json_object_set_new(shown, "stranded_extensions", show_list(state->stranded_extensions));
+    (void)json_object_set_new(shown, "collects_statistics",
+                              json_boolean(statistics_are_due(upgrade, core, state)));
+    return shown;
 }
 
 static void report(void *self, const struct core *core, struct reconciler_report *report)
@@ -62,8 +79,8 @@ static void report(void *self, const struct core *core, struct reconciler_report
     const struct upgrade *upgrade = self;
     const struct upgrade_state state = upgrade_read(upgrade, core);
     const char *waits_for = runner_waits_for(&upgrade->runner, core), *cluster = core->cluster;
-    report_member(report, "upgrade",
-                  state.step == UPGRADE_NONE ? json_null() : show(core, &state, waits_for));
+    report_member(report, "upgrade", state.step == UPGRADE_NONE ? json_null() : show(upgrade, core, &state));
+    statistics_report(upgrade, core, report);
     if (upgrade_is_running(&state) || state.pending != 0) {
         problem_list_add(
             report->problems, REPORT_WARNING, NULL,

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "base/failpoint.h"
+#include "base/json_each.h"
 #include "base/log.h"
 #include "cluster/reasons.h"
 #include "controller/core/status.h"
@@ -170,31 +171,56 @@ bool upgrade_find_obstacle(const struct upgrade *upgrade, const struct core *cor
 
 /* --- Before the outage */
 
+/* What all nodes have listed under @key, the primary's first. */
+static json_t *gather(const struct round *round, const char *key)
+{
+    json_t *all = json_array();
+    (void)json_array_extend(all, json_object_get(result_of(round, round->primary), key));
+    for (nodeset left = round->all & ~round->primary; left != 0; left &= left - 1) {
+        (void)json_array_extend(all, json_object_get(result_of(round, left), key));
+    }
+    return all;
+}
+
+static const char *find_old_agent(const struct round *round)
+{
+    for (nodeset left = round->all; left != 0; left &= left - 1) {
+        if (!json_is_true(json_object_get(result_of(round, left), "verify"))) {
+            return round->record->nodes[__builtin_ctz(left)].spec.name;
+        }
+    }
+    return NULL;
+}
+
 static void judge_checks(struct round *round)
 {
     struct upgrade_state *state = &round->state;
     const json_t *found = result_of(round, round->primary);
+    const char *old_agent = find_old_agent(round);
     char losses[PHRASE_SIZE] = "";
     uint64_t limit_ms = UINT64_MAX;
     state->from = (uint32_t)json_count_at(found, "from");
     state->expected_ms = json_count_at(found, "rehearsal_ms") + OVERHEAD_MS;
     state->has_own_archive = json_is_true(json_object_get(found, "has_own_archive"));
-    state->losses = json_object_get(found, "losses");
-    for (size_t i = 0; i < json_array_size(state->losses); i++) {
-        const char *loss = json_string_value(json_array_get(state->losses, i));
-        text_join(losses, sizeof losses, "; ", loss != NULL ? loss : "");
+    state->losses = gather(round, "losses");
+    state->warnings = gather(round, "warnings");
+    state->return_losses = json_object_get(found, "return_losses");
+    JSON_EACH (loss, state->losses) {
+        text_join(losses, sizeof losses, "; ", json_is_string(loss) ? json_string_value(loss) : "");
     }
     for (uint32_t i = 0; i < NODES_MAX; i++) {
         const uint64_t its_ms = json_count_at(round->upgrade->calls.results[i], "wait_limit_ms");
         limit_ms = its_ms != 0 && its_ms < limit_ms ? its_ms : limit_ms;
     }
-    if (*losses != '\0' && !state->accepts_loss) {
-        give_up(
-            round, UPGRADE_UNDOING,
-            PROBLEM(.code = "major_upgrade_loses", .message = PHRASE("the upgrade would lose %s", losses),
-                    .detail =
-                        state->from < 17 ? "pg_upgrade carries these only from PostgreSQL 17 on." : NULL,
-                    .hint = "To go on, pass --accept-loss, and set up that replication again afterwards."));
+    if (old_agent != NULL) {
+        give_up(round, UPGRADE_UNDOING,
+                PROBLEM(.code = REASON_AGENT_TOO_OLD, .subject = old_agent,
+                        .message = PHRASE("the agent of %s is too old for an upgrade", old_agent),
+                        .hint = "Upgrade pgregent on its host, and restart pgregent-agent."));
+    } else if (*losses != '\0' && !state->accepts_loss) {
+        give_up(round, UPGRADE_UNDOING,
+                PROBLEM(.code = REASON_UPGRADE_LOSES, .message = PHRASE("the upgrade would lose %s", losses),
+                        .hint = "To go on, pass --accept-loss, and set that up again afterwards."));
     } else if (state->expected_ms > limit_ms / 2) {
         give_up(
             round, UPGRADE_UNDOING,
@@ -208,6 +234,8 @@ static void judge_checks(struct round *round)
     } else {
         enter(round, state->is_dry ? UPGRADE_UNDOING : UPGRADE_READY);
     }
+    json_decref(state->losses);
+    json_decref(state->warnings);
 }
 
 static void step_checking(struct round *round)
@@ -216,7 +244,7 @@ static void step_checking(struct round *round)
         judge_checks(round);
     } else {
         runner_say(round->runner, "checking all hosts, and rehearsing on a copy of the schema");
-        call(round, round->all, "check", NULL, LONG_MS);
+        call(round, round->all, "check", json_pack("{s:b}", "verify", true), LONG_MS);
     }
 }
 
@@ -230,6 +258,11 @@ static void step_ready(struct round *round)
 }
 
 /* --- The outage */
+
+static bool has_linked_standbys(const struct round *round)
+{
+    return round->kept != NO_NODE || upgrade_find_nodes(round->core, &round->state, ROLE_LINKED) != 0;
+}
 
 static void step_converting(struct round *round)
 {
@@ -271,7 +304,7 @@ static void step_converting(struct round *round)
     case CONVERT:
         runner_say(runner, "running pg_upgrade on %s", round->state.primary);
         call(round, round->all, "convert",
-             json_pack("{s:I, s:I}", "lsn",
+             json_pack("{s:b, s:I, s:I}", "has_standbys", has_linked_standbys(round), "lsn",
                        (json_int_t)json_count_at(result_of(round, round->primary), "lsn"), "timeline",
                        (json_int_t)find_newest_timeline(round)),
              patience_ms);
@@ -332,6 +365,9 @@ static void step_tidying(struct round *round)
         round->runner->stage = DONE;
         round->state.extensions =
             json_object_get(result_of(round, NODE_BIT(round->record->primary)), "extensions");
+        round->state.stranded_extensions =
+            json_object_get(result_of(round, NODE_BIT(round->record->primary)), "stranded_extensions");
+        round->state.needs_statistics = true;
         enter(round, UPGRADE_UPGRADED);
     }
 }

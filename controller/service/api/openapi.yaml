@@ -1731,7 +1731,11 @@ components:
         expected_pause_ms: {type: integer, nullable: true}
         pause_ms: {type: integer, nullable: true, description: How long clients have waited.}
         resumed: {$ref: "#/components/schemas/Time"}
-        losses: {type: array, items: {type: string}, description: What `pg_upgrade` cannot carry over.}
+        losses: {type: array, items: {type: string}, description: "What the upgrade cannot carry over, on any node."}
+        return_losses: {type: array, items: {type: string}, description: What a return loses beside the commits.}
+        warnings: {type: array, items: {type: string}, description: "Of the checks, and of PostgreSQL's programs."}
+        collects_statistics: {type: boolean, description: Not every table has its statistics yet.}
+        stranded_extensions: {type: array, items: {type: string}, description: "Outdated, and without an update path."}
         has_own_archive: {type: boolean, description: "The primary has an `archive_command` that is not pgregent's."}
         interrupted_clients: {type: boolean, description: The pause has begun.}
         reverted: {type: boolean}
