@@ -74,6 +74,28 @@ static int follow_settings(struct cli *cli, json_t *answer)
     return exit_code;
 }
 
+/* Another rejoin.on_loss lets the repair of a held node begin. */
+static int confirm_end_of_holds(struct cli *cli, const json_t *plan)
+{
+    char held[PHRASE_SIZE] = "";
+    json_t *cluster = NULL;
+    if (find_by(json_object_get(plan, "changes"), "key", "rejoin.on_loss") == NULL) {
+        return EXIT_DONE;
+    }
+    int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", text_of(plan, "cluster"));
+    JSON_EACH (node, json_object_get(cluster, "nodes")) {
+        if (is_set(node, "held")) {
+            text_join(held, sizeof held, ", ", text_of(node, "name"));
+        }
+    }
+    json_decref(cluster);
+    if (*held != '\0') {
+        exit_code = confirm_loss(
+            cli, "The new rejoin.on_loss ends the hold of %s. The repair discards what the primary lacks.", held);
+    }
+    return exit_code;
+}
+
 /* Shows what would change, then changes it. */
 static int apply(struct cli *cli, const char *specification)
 {
@@ -94,8 +116,9 @@ static int apply(struct cli *cli, const char *specification)
         print_json(answer);
     }
     exit_code = is_trial && has_errors(json_object_get(answer, "findings")) ? EXIT_REFUSED : EXIT_DONE;
+    exit_code = is_trial ? exit_code : confirm_end_of_holds(cli, answer);
     json_decref(answer);
-    if (is_trial) {
+    if (is_trial || exit_code != EXIT_DONE) {
         return exit_code;
     }
     if (cli->options[OPTION_TAKE_OVER] != NULL) {
@@ -181,9 +204,10 @@ int run_forget(struct cli *cli)
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/forget", cli->arguments[0]);
     target_add(target, sizeof target, "release", cli->options[OPTION_RELEASE] == NULL ? NULL : "true");
-    exit_code = confirm(
-        cli, "pgregent will stop managing %s and delete its history. Nothing will fail over any more.",
-        cli->arguments[0]);
+    exit_code = confirm_loss(cli,
+                             "pgregent will stop managing %s, and delete its history, its specification and "
+                             "its backup schedule. Nothing will fail over any more.",
+                             cli->arguments[0]);
     if (exit_code == EXIT_DONE) {
         exit_code = change(cli, target, "pgregent no longer manages %s; %s", cli->arguments[0],
                            cli->options[OPTION_RELEASE] == NULL
@@ -261,6 +285,35 @@ static const struct node_verb {
      "is no longer drained"},
 };
 
+/* Only a standby that needs no repair is known to have nothing that the primary lacks. */
+static bool may_have_diverged(const json_t *node)
+{
+    const char *role = text_of(node, "role");
+    return strcmp(text_of(node, "duty"), "none") != 0 || strcmp(role, "primary") == 0 ||
+           strcmp(role, "fenced") == 0;
+}
+
+static int confirm_node(struct cli *cli, const struct node_verb *verb)
+{
+    const char *name = cli->arguments[1], *node = cli->arguments[2];
+    bool loses = strcmp(verb->verb, "reclone") == 0;
+    if (verb->danger == NULL || cli->options[OPTION_YES] != NULL) {
+        return EXIT_DONE;
+    }
+    if (strcmp(verb->verb, "rejoin") == 0) {
+        json_t *cluster = NULL;
+        const int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", name);
+        if (exit_code != EXIT_DONE) {
+            return exit_code;
+        }
+        /* The leader has the better words for an unknown node, and for the primary. */
+        const json_t *it = find_by(json_object_get(cluster, "nodes"), "name", node);
+        loses = it != NULL && strcmp(node, text_of(cluster, "primary")) != 0 && may_have_diverged(it);
+        json_decref(cluster);
+    }
+    return (loses ? confirm_loss : confirm)(cli, "Node %s of %s %s", node, name, verb->danger);
+}
+
 int run_node(struct cli *cli)
 {
     const char *cluster = cli->arguments[1], *node = cli->arguments[2];
@@ -280,8 +333,7 @@ int run_node(struct cli *cli)
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cluster, node, verb->verb);
     target_add(target, sizeof target, "undo", verb->is_undo ? "true" : NULL);
-    int exit_code =
-        verb->danger == NULL ? EXIT_DONE : confirm(cli, "Node %s of %s %s", node, cluster, verb->danger);
+    int exit_code = confirm_node(cli, verb);
     exit_code = exit_code == EXIT_DONE ? change(cli, target, "%s %s", node, verb->started) : exit_code;
     if (exit_code != EXIT_DONE) {
         return exit_code;

@@ -97,6 +97,7 @@ struct cli {
     char endpoints[ENDPOINTS_MAX][80];
     char ca[192], cert[192], key[192];
     enum output output;
+    bool is_declined;    /* Its input is a no. It may show its plan, but client_call() sends no change. */
     uint64_t timeout_ms; /* For one answer; 0: as long as it may take. */
     void *curl;          /* client.c */
     bool learns_endpoints; /* They are from a file, which lacks the controllers that joined later. */
@@ -220,9 +221,15 @@ const json_t *find_by(const json_t *array, const char *name, const char *text);
 
 /* --- confirm.c. The questions return EXIT_DONE, or EXIT_REFUSED after a message. */
 
+/* Is standard input a pipe, a socket or a file that begins with the line "n" or "no"? Nothing is taken from it. */
+bool input_says_no(void);
+#define DECLINED                                                                                             \
+    PROBLEM(.code = "not_confirmed", .message = "not confirmed; nothing was changed",                        \
+            .detail = "Standard input begins with the answer no.")
+
 /* Standard input is a terminal, and --yes was not given. */
 bool is_interactive(const struct cli *cli);
-/* If interactive, says what is about to happen and asks. */
+/* If interactive, says what is about to happen and asks. A script goes on, unless it is declined. */
 int confirm(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* The same for a step that deletes data or discards commits. Without a terminal only --yes lets it go on. */
 int confirm_loss(const struct cli *cli, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -368,6 +368,11 @@ static void call_in_turn(struct cli *cli, const char *target, const char *body, 
 
 void client_call(struct cli *cli, const char *target, const char *body, struct reply *ret_reply)
 {
+    if (cli->is_declined && body != NULL && strstr(target, "dry_run=true") == NULL) {
+        *ret_reply = (struct reply){.exit_code = EXIT_REFUSED};
+        set_problem(ret_reply, DECLINED);
+        return;
+    }
     call_in_turn(cli, target, body, NULL, NULL, ret_reply);
 }
 

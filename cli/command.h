@@ -49,6 +49,7 @@ struct command {
     int (*run)(struct cli *cli);
     const char *summary;
     const char *more;    /* NULL: the summary says it all. */
+    bool only_reads;     /* Otherwise a no on standard input stops it. */
     bool takes_any_text; /* Otherwise each argument must be a name, which can stand in a URL. */
     bool
         skips_settings; /* settings_load() is left to run(), so the settings file may be missing or broken. */

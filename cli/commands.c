@@ -77,6 +77,7 @@ const struct command operation_commands[] = {
      .find_omission = omission_in_status,
      .options = OPTIONS(USE(WATCH), USE(WAIT)),
      .run = run_status,
+     .only_reads = true,
      .summary = "show whether the database accepts writes and is protected",
      .more =
          "Without CLUSTER, shows all clusters. Exits with 0 if the leader answers, whatever their state.\n"
@@ -88,6 +89,7 @@ const struct command operation_commands[] = {
      .most = 1,
      .find_omission = query_without_arguments,
      .run = run_explain,
+     .only_reads = true,
      .summary = "show what pgregent is doing or waiting for, and why",
      .more =
          "Also shows what each controller observes on each server, and what a forced failover would lose now."},
@@ -97,6 +99,7 @@ const struct command operation_commands[] = {
      .most = 2,
      .find_omission = omission_in_history,
      .run = run_history,
+     .only_reads = true,
      .summary = "list failovers and switchovers",
      .more =
          "Says for each why it happened, how long writes stopped, and whether acknowledged commits were lost.\n"
@@ -107,6 +110,7 @@ const struct command operation_commands[] = {
      .most = 1,
      .options = OPTIONS(USE(FOLLOW)),
      .run = run_events,
+     .only_reads = true,
      .summary = "list recent events and hook runs, oldest first",
      .more =
          "--follow prints the present state, then each event. If its controller fails, it resumes on another\n"
@@ -116,6 +120,7 @@ const struct command operation_commands[] = {
      .arguments = "",
      .options = OPTIONS(USE(PORT), USE(LISTEN), USE(URL), USE(NO_BROWSER)),
      .run = run_ui,
+     .only_reads = true,
      .summary = "show the clusters in a web browser",
      .more = "Serves the page on 127.0.0.1 until interrupted, and makes its requests with your certificate.\n"
              "Prints an address with a secret token, and opens it if the terminal is on a desktop.\n"
@@ -185,6 +190,7 @@ const struct command operation_commands[] = {
      .find_omission = omission_in_get,
      .options = OPTIONS(USE_AS(NODE, "what this node gets, with its overrides")),
      .run = run_config_get,
+     .only_reads = true,
      .summary = "print the declared settings",
      .more = "With names, prints only their values, one on each line. Exits with 3 if one is not declared.",
      .takes_any_text = true},
@@ -207,6 +213,7 @@ const struct command operation_commands[] = {
      .find_omission = query_without_arguments,
      .options = OPTIONS(USE(NODE)),
      .run = run_config_diff,
+     .only_reads = true,
      .summary = "show where the servers' settings differ",
      .more =
          "Names the nodes that lack the declared version or need a restart, and each parameter or rule in\n"
@@ -226,6 +233,7 @@ const struct command operation_commands[] = {
      .most = 1,
      .find_omission = query_without_arguments,
      .run = run_config_history,
+     .only_reads = true,
      .summary = "list the latest changes of the declared settings",
      .more = "Shows who changed what and when, and why a change was rolled back."},
     {.name = "stop",
@@ -297,7 +305,8 @@ const struct command operation_commands[] = {
          "unfence  let clients connect again\n"
          "drain    exclude it from the synchronous set and from promotion, and move its readers away\n"
          "\n"
-         "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal."},
+         "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal.\n"
+         "A script needs --yes for reclone, and for rejoin of a node that is held, fenced or waits for a repair."},
     {.name = "hooks",
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER] [run NAME EVENT | retry NAME]",
@@ -326,6 +335,7 @@ const struct command operation_commands[] = {
      .find_omission = omission_in_check,
      .options = OPTIONS(USE(FILE), USE(VERBOSE)),
      .run = run_check,
+     .only_reads = true,
      .summary = "check the prerequisites, and show how to fix what is missing",
      .more = "Prints the problems by their cause, and a summary.\n"
              "Exits with 3 if there are errors; warnings do not count.\n"
@@ -340,13 +350,14 @@ const struct command operation_commands[] = {
      .more =
          "Shows the differences, then applies them. The first time, pgregent adopts the running cluster.\n"
          "A change of the section postgresql is followed to its end, as by \"pgregent config set\".\n"
-         "--force and --take-over ask for confirmation on a terminal."},
+         "--force and --take-over ask for confirmation on a terminal. To end a node's hold, a script needs --yes."},
     {.name = "spec",
      .purpose = PURPOSE_CONFIGURE,
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = query_without_arguments,
      .run = run_spec,
+     .only_reads = true,
      .summary = "print the current specification, in the form that apply reads"},
     {.name = "controller",
      .purpose = PURPOSE_OPERATE,

@@ -56,6 +56,8 @@ static void show_overview(void)
         "Without that file, /etc/pgregent/cli.yaml is used if you may read it.\n"
         "\nCLUSTER can be left out if the controllers manage only one. A word in its place that is the name of a\n"
         "cluster always means that cluster.\n"
+        "\nWithout a terminal, a command that deletes data or discards commits is refused unless you pass --yes.\n"
+        "Without --yes, no command changes anything if its standard input begins with the line n or no.\n"
         "\nEnvironment:\n"
         "  PGREGENT_ENDPOINTS  the same as --endpoints\n"
         "  PGREGENT_CA         the same as --ca\n"

@@ -175,9 +175,21 @@ static int check_usage(const struct command *command, const struct cli *cli)
     return check_values(command, cli);
 }
 
+/* A command that can ask goes as far as its question, so that the operator sees what it would do. */
+static int heed_input(const struct command *command, struct cli *cli)
+{
+    if (command->only_reads || cli->options[OPTION_DRY_RUN] != NULL || cli->options[OPTION_YES] != NULL) {
+        return EXIT_DONE;
+    }
+    cli->is_declined = input_says_no();
+    return cli->is_declined && !has_option(command, OPTION_YES) ? complain_of(EXIT_REFUSED, DECLINED)
+                                                                : EXIT_DONE;
+}
+
 int main(int argc, char **argv)
 {
     struct cli cli = {0};
+    (void)setvbuf(stdin, NULL, _IONBF, 0); /* What follows a token or an answer is the next reader's. */
     if (!read_options(argc, argv, &cli)) {
         return EXIT_USAGE;
     }
@@ -225,6 +237,9 @@ int main(int argc, char **argv)
     int exit_code = check_usage(command, &cli);
     if (exit_code == EXIT_DONE && !command->skips_settings) {
         exit_code = settings_load(&cli);
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code = heed_input(command, &cli);
     }
     if (exit_code == EXIT_DONE) {
         exit_code = supply_cluster(command, &cli);

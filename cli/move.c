@@ -367,14 +367,19 @@ static int state_price(struct cli *cli, char *target, size_t size)
     return EXIT_DONE;
 }
 
-/* Replacing a primary that is up, or accepting a loss, needs an answer or --yes even in a script. */
+/* Replacing a primary that is up needs an answer or --yes even in a script. */
 static int confirm_failover(struct cli *cli, const json_t *cluster)
 {
     if (primary_is_up(cluster)) {
         say_in(stderr, COLOR_NONE,
                "%s is the primary, and it answers. For a planned change, use \"pgregent switchover\".\n",
                text_of(cluster, "primary"));
-    } else if (cli->options[OPTION_ACCEPT_DATA_LOSS] == NULL) {
+    }
+    if (cli->options[OPTION_ACCEPT_DATA_LOSS] != NULL) {
+        return confirm_loss(cli, "This replaces %s as the primary of %s, even if that discards commits.",
+                            text_of(cluster, "primary"), cli->arguments[0]);
+    }
+    if (!primary_is_up(cluster)) {
         return confirm(cli, "This replaces %s as the primary of %s.", text_of(cluster, "primary"),
                        cli->arguments[0]);
     }

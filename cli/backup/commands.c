@@ -37,6 +37,7 @@ const struct command backup_commands[] = {
      .most = 1,
      .find_omission = query_without_arguments,
      .run = run_backup_list,
+     .only_reads = true,
      .summary = "list the backups, and the times to which the cluster can be restored",
      .more = "It reads the repository anew, unless a backup is running or you may only view."},
     {.name = "backup prove",
@@ -80,6 +81,7 @@ const struct command backup_commands[] = {
          "One node first restores a copy beside its own data, while the cluster keeps serving. You can query that copy,\n"
          "and try another --to. Only after your confirmation does it replace the data of all nodes, which is kept.\n"
          "With --in-place, the cluster is down for the whole restore, you cannot check a copy first, and no data is kept.\n"
+         "--confirm, --in-place and --release ask for confirmation on a terminal; a script needs --yes.\n"
          "The leader does the work: if you interrupt the command, run it without options to follow the rest.",
      .takes_any_text = true},
     {0},

@@ -88,6 +88,12 @@ static int follow(struct cli *cli, int64_t id, json_t **ret_cluster)
 
 /* --- What the operator is told */
 
+static const char *name_target(const json_t *restore)
+{
+    const char *target = text_of(restore, "target");
+    return strcmp(target, "latest") == 0 ? "the end of the archive" : target;
+}
+
 static void show_plan(const struct cli *cli, const json_t *plan, bool is_begun)
 {
     say("%s %s the backup %s", text_of(plan, "node"), is_begun ? "restores" : "would restore",
@@ -95,8 +101,7 @@ static void show_plan(const struct cli *cli, const json_t *plan, bool is_begun)
     say_size(stdout, " (", number_of(plan, "size_bytes"));
     say(") %s its own data, and replay%s timeline %lld up to %s\n",
         cli->options[OPTION_IN_PLACE] != NULL ? "over" : "beside", is_begun ? "s" : "",
-        (long long)number_of(plan, "timeline"),
-        strcmp(text_of(plan, "target"), "latest") == 0 ? "the end of the archive" : text_of(plan, "target"));
+        (long long)number_of(plan, "timeline"), name_target(plan));
     if (cli->options[OPTION_STAGING] != NULL) {
         say("Nothing is written to %s. Subscriptions in the restored data are disabled.\n",
             text_of(plan, "location"));
@@ -160,14 +165,13 @@ static void show_copy(const json_t *restore)
 static int confirm_in_place(struct cli *cli, const char *target)
 {
     json_t *plan = NULL;
-    if (!is_interactive(cli)) {
-        return complain(EXIT_USAGE,
-                        "--in-place overwrites the cluster's data: pass --yes, or run it on a terminal");
-    }
     int exit_code = ask(cli, &plan, "", "%s&dry_run=true", target);
-    if (exit_code == EXIT_DONE) {
+    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
         show_plan(cli, plan, false);
-        exit_code = ask_to_continue();
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code = confirm_loss(cli, "This overwrites the data of %s, and discards every commit after %s.",
+                                 cli->arguments[0], name_target(plan));
     }
     json_decref(plan);
     return exit_code;
@@ -224,6 +228,27 @@ static int order(struct cli *cli, const char *what, json_t **ret_answer)
     } else {
         json_decref(answer);
     }
+    return exit_code;
+}
+
+/* --confirm. The answer holds only for the restore that the question has named. */
+static int confirm_copy(struct cli *cli)
+{
+    json_t *cluster = NULL;
+    if (cli->options[OPTION_YES] != NULL) {
+        return order(cli, "confirm", NULL);
+    }
+    int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
+    const json_t *restore = json_object_get(cluster, "restore");
+    if (exit_code == EXIT_DONE && (is_in(restore, "copying") || is_in(restore, "ready")) &&
+        !is_set(restore, "beside") && !is_set(restore, "confirmed")) {
+        exit_code = confirm_loss(cli, "This replaces the data of %s, and discards every commit after %s.",
+                                 cli->arguments[0], name_target(restore));
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code = order(cli, PHRASE("confirm?id=%lld", (long long)number_of(restore, "id")), NULL);
+    }
+    json_decref(cluster);
     return exit_code;
 }
 
@@ -378,8 +403,8 @@ static int cancel(struct cli *cli)
 static int release(struct cli *cli)
 {
     json_t *answer = NULL;
-    int exit_code = confirm(cli, "This deletes the data from before each restore of %s, on all nodes.",
-                            cli->arguments[0]);
+    int exit_code = confirm_loss(cli, "This deletes the data from before each restore of %s, on all nodes.",
+                                 cli->arguments[0]);
     exit_code = exit_code == EXIT_DONE ? order(cli, "release", &answer) : exit_code;
     if (exit_code == EXIT_DONE && !print_answer(cli, answer)) {
         say("%s", json_array_size(json_object_get(answer, "released")) == 0
@@ -433,7 +458,7 @@ int run_restore(struct cli *cli)
                                                      : release(cli);
     }
     exit_code = cli->options[OPTION_TO] != NULL        ? begin(cli, &id)
-                : cli->options[OPTION_CONFIRM] != NULL ? order(cli, "confirm", NULL)
+                : cli->options[OPTION_CONFIRM] != NULL ? confirm_copy(cli)
                                                        : EXIT_DONE;
     if (exit_code != EXIT_DONE || cli->options[OPTION_DRY_RUN] != NULL) {
         return exit_code;

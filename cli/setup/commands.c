@@ -107,7 +107,8 @@ const struct command setup_commands[] = {
      .more =
          "Run it as root on one host that has a controller. That becomes a new group, locks the old controllers out,\n"
          "fails over, and prints a token for \"pgregent join\" on all other hosts. It first says whether commits may\n"
-         "be lost, shows its plan, and asks. To continue after an interruption, run it again."},
+         "be lost, shows its plan, and asks. With --accept-data-loss, a script needs --yes. To continue after an\n"
+         "interruption, run it again."},
     {.name = "rotate certificates",
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER]",
@@ -182,7 +183,7 @@ const struct command setup_commands[] = {
      .options = OPTIONS(USE(RELEASE), USE(YES)),
      .run = run_forget,
      .summary = "stop managing a cluster",
-     .more = "The servers keep running. Asks for confirmation on a terminal."},
+     .more = "The servers keep running. Asks for confirmation on a terminal; a script needs --yes."},
     {.name = "tls",
      .purpose = PURPOSE_SET_UP,
      .arguments = "init DIR",

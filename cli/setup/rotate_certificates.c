@@ -283,6 +283,8 @@ static int rotate(struct cli *cli)
         exit_code = setup_complain(&err);
     } else if (wanted.authorities != NULL) {
         exit_code = company_move(&pass.rotation, pass.hosts, wanted);
+    } else if (cli->is_declined) {
+        exit_code = complain_of(EXIT_REFUSED, DECLINED);
     } else if (begin_rotation(&pass, &err) != ERR_OK || visit_hosts(&pass, &err) != ERR_OK) {
         exit_code = setup_complain_midway(&err, "rotate certificates");
     } else {

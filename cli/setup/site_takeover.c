@@ -518,7 +518,8 @@ int run_site_takeover(struct cli *cli)
                            PROBLEM(.code = "loss_not_accepted", .message = "a takeover may lose commits",
                                    .hint = "Bring the other site back, or pass --accept-data-loss."));
     }
-    exit_code = plan_confirm(cli);
+    exit_code = accepts_loss ? confirm_loss(cli, "The takeover may discard acknowledged commits.")
+                             : plan_confirm(cli);
     if (exit_code == EXIT_DONE && (plan_run(&setup, steps, ends, STEPS_NR, &err) != ERR_OK ||
                                    finish(cli, &setup, lifetime_ms, answer, &err) != ERR_OK)) {
         exit_code = strcmp(err.reason_code, REASON_TAKEN_OVER) == 0

@@ -103,5 +103,5 @@ def _(world: Any) -> Proof:
 def _(world: Any) -> Proof:
     server = standby_of(world)
     agent = agent_of(world, server)
-    world.group.cli("node", "reclone", CLUSTER, server.name)
+    world.group.cli("node", "reclone", CLUSTER, server.name, "--yes")
     yield from kill_at_work(world, agent, server)

@@ -103,7 +103,7 @@ def _(world):
     server.crash()
     (server.data / "global/pg_control").unlink()
     yield f"{server.name}: pg_control is gone"
-    world.group.cli("node", "reclone", CLUSTER, server.name)  # Whether it should, only an operator knows.
+    world.group.cli("node", "reclone", CLUSTER, server.name, "--yes")  # Whether it should, only an operator knows.
 
 
 LABEL = """START WAL LOCATION: {REDO location} (file {REDO WAL file})

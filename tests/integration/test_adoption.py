@@ -116,7 +116,7 @@ def test_r15_standby_with_an_older_stamp_than_the_primary_is_refused(group, serv
     """It may be a restored backup of an abandoned timeline."""
     pg1, pg2, pg3 = servers
     name = pg1.value("SHOW pgregent.stamp").split("/")[0]
-    group.cli("forget", CLUSTER)
+    group.cli("forget", CLUSTER, "--yes")
     for server in pg1, pg2:
         server.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/{server.name}/e3/r9"})
     pg3.configure(**{"pgregent.stamp": f"{name}/{CLUSTER}/pg3/e1/r2"})

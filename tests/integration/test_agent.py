@@ -212,7 +212,7 @@ def test_a_switchover_and_a_clone_that_outlives_its_agent_and_controller(site):
     agent.config["clone"] = {"max_rate": "3MB"}
     agent.reload()
     before = other.postmaster
-    site.group.cli("node", "reclone", "main", other.name)
+    site.group.cli("node", "reclone", "main", other.name, "--yes")
 
     def progress():
         found = site.node(other.name).get("progress", {})

@@ -3,7 +3,7 @@ The commands are those of docs/restore.md."""
 import pytest
 
 from lab.backups import REFUSED, BackedUp, now, read_ledger
-from lab.guides import adapt, blocks, check_output, outputs
+from lab.guides import adapt, blocks, check_output, on_terminal, outputs
 from lab.installation import TOKEN, ask
 from lab.machines import Machine, wait_until_healthy
 from lab.repositories import S3
@@ -65,7 +65,7 @@ def reach_both_histories(site, abandoned, confirm):
     assert f"from timeline {former} " in site.cli("history")
     undo, = blocks("restore.md", "Undo the restore")
     site.asked.run(adapt(undo, {"--timeline 3": f"--timeline {former}"}))
-    assert "To undo this restore" in site.asked.run(confirm)
+    assert "To undo this restore" in site.asked.run(on_terminal(confirm), typed="y\n")
     site.check_restored(restored)
     named = site.problems()["restore_data_kept"]["detail"]
     assert any(f"{node}, in {paths[-1]}." in named for node, paths in site.kept().items())
@@ -94,7 +94,7 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     site.client()
     check_shown(site, shown_copy, site.asked.run(adapt(make_copy, {TARGET: str(target)})))
     old_primary, last, confirmed = site.wait_healthy(), site.take_moment(), now()
-    check_shown(site, shown_end, site.asked.run(confirm))
+    check_shown(site, shown_end, site.asked.run(on_terminal(confirm), typed="y\n"))
     site.check_restored(target)
     assert ask(site.application, site.pooled_dsn, "SELECT count(*) FROM orders") == 100
     site.check_routes()
@@ -106,7 +106,8 @@ def test_a_dropped_table_is_fetched_and_the_cluster_goes_back_to_the_moment_befo
     if is_undone:
         reach_both_histories(site, abandoned, confirm)
     release, = blocks("restore.md", "Delete the old data")
-    site.asked.run(release, typed="y\n")
+    assert "--yes" in site.asked.run(release, typed="y\n", expect=REFUSED)
+    site.asked.run(on_terminal(release), typed="y\n")
     site.check_released()
     check_keys_stay_with_the_agents(site)
 
@@ -129,7 +130,7 @@ def test_three_new_hosts_need_only_the_repository_and_its_keys(lab):
     assert "another cluster" in output and "--force" in output
     assert site.status()["restore"] is None
     assert "in place of any archive_command" in site.asked.run(command)
-    site.cli("restore --confirm")
+    site.cli("restore --confirm --yes")
     site.check_restored(last)
     assert site.status()["backups"]["retention"] == "36500 days"
     site.check_routes()

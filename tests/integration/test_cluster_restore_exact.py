@@ -160,7 +160,7 @@ def test_the_undo_has_what_the_old_primary_could_not_archive(site):
         directory.chmod(0o550)
     site.write()
     last = site.take_moment()
-    site.cli("restore --confirm")
+    site.cli("restore --confirm --yes")
     undo = f"latest --timeline {site.status()['restore']['former_timeline']}"
     assert "The old primary may not have archived it" in site.cli(f"restore --to {undo} --beside", expect=REFUSED)
     for directory in directories:

@@ -24,7 +24,7 @@ def test_a_failover_before_the_confirmation_has_the_copy_made_again(site):
     site.fail_over()
     site.forget_clients()
     abandoned = site.pass_moment()
-    assert "made again" in site.cli("restore --confirm")
+    assert "made again" in site.cli("restore --confirm --yes")
     site.check_restored(target)
     site.cli("backup prove")
     site.restore(abandoned)
@@ -53,7 +53,7 @@ def test_a_host_that_is_off_meanwhile_returns_to_the_restored_cluster(site, role
     archive_everything(site)
     with site.without_power(absent):
         wait_for(lambda: site.cli(f"restore --to {target}"), "the lost agent is noticed", every=0.5)
-        assert f"{absent.name} does not answer" in site.cli("restore --confirm")
+        assert f"{absent.name} does not answer" in site.cli("restore --confirm --yes")
         site.write()
         rows = site.take_moment()
     site.check_restored(rows)

@@ -12,7 +12,6 @@ from lab.waits import wait_for
 pytestmark = [pytest.mark.on_request, pytest.mark.timeout(600)]
 
 TARGET = "'2027-01-31 14:05:00+01'"
-USAGE = 2
 DEGRADE_AFTER_S = 10
 
 
@@ -68,7 +67,7 @@ def test_in_place_on_disks_without_room_for_a_copy(lab):
         for machine in site.machines:
             stack.enter_context(machine.nearly_full_disk(free_mb=600))
         assert "--in-place" in site.cli(f"restore --to {target} --yes", expect=REFUSED)
-        assert "--yes" in site.asked.run(command, expect=USAGE)
+        assert "--yes" in site.asked.run(command, expect=REFUSED)
 
         # It fails after the standbys have given up their data, and the old primary returns.
         assert "no restore point" in site.cli("restore --to name:nosuch --in-place --yes", expect=1)

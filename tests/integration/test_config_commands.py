@@ -54,7 +54,7 @@ def test_settings_arrive_as_typed_and_survive_other_operators_and_a_readoption(l
     path = group.operator.directory / "saved.yaml"
     path.write_text(group.run("spec").stdout)
     assert group.cli("apply", "-f", path)["changes"] == []
-    group.cli("forget", CLUSTER)
+    group.cli("forget", CLUSTER, "--yes")
     assert group.cli("apply", "-f", path)["settings"]["outcome"]["state"] == "applied"
     assert group.cli("config", "get") == declared
 
@@ -64,7 +64,7 @@ def test_settings_arrive_as_typed_and_survive_other_operators_and_a_readoption(l
 
     # Without the saved specification, the first change must not erase the rest unnoticed.
     group.cli("config", "set", "--hba", rule)
-    group.cli("forget", CLUSTER)
+    group.cli("forget", CLUSTER, "--yes")
     group.apply(*servers)
     wait_for(group.is_whole, "all standbys stream", every=0.3)
     refusal = group.cli("config", "set", "lock_timeout=1min", expect=3)

@@ -178,7 +178,7 @@ def test_backups_outlive_all_volumes(lab):
     target = ask("SELECT clock_timestamp()::text")
     ask("DROP TABLE kept")
     assert "the copy is ready" in compose.enter(guides.adapt(restore, {"2027-01-31 14:05:00+01": target}))
-    db1.run("pgregent restore --confirm")
+    db1.run("pgregent restore --confirm --yes")
     wait_rows(100)
     ask("DELETE FROM kept WHERE n > 50")
     back_up()

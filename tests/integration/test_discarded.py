@@ -175,7 +175,8 @@ def test_a_node_with_acknowledged_commits_is_held_until_an_operator_releases_it(
         wait_for(lambda: site.node(old)["held"], f"{old.name} is held again", every=0.1)
         session.cursor().execute("SELECT n FROM only_here")
 
-    site.group.cli("node", "rejoin", CLUSTER, old.name)
+    assert site.group.cli("node", "rejoin", CLUSTER, old.name, expect=3)["reason_code"] == "not_confirmed"
+    site.group.cli("node", "rejoin", CLUSTER, old.name, "--yes")
     site.wait_whole()
     assert not ledger(old) & lost
     site.report(demoted)  # The leader asks the agents once a second, and both rewinds can take less.
@@ -200,7 +201,7 @@ def test_a_clone_goes_on_although_the_wal_is_damaged_and_cannot_be_kept(site):
     with open(old.data / "pg_wal" / segment, "r+b") as file:
         file.seek(end - 500_000)
         file.write(b"x" * 100)
-    site.group.cli("node", "reclone", CLUSTER, old.name)
+    site.group.cli("node", "reclone", CLUSTER, old.name, "--yes")
     agent.start()
     site.wait_whole()
     report = site.report(old, lambda it: names(it) == {"public.ledger": 1})

@@ -228,7 +228,7 @@ def test_record_that_lacks_the_last_decisions(group, servers):
     servers[0].kill()
     wait_for(lambda: "obeys epoch 90" in group.reason(), "it says why nothing happens", every=0.1)
     servers[0].start()
-    group.cli("forget", CLUSTER)
+    group.cli("forget", CLUSTER, "--yes")
     group.apply(*servers)
     assert group.status()["epoch"] > 90
 
@@ -264,7 +264,7 @@ def test_new_authority_after_a_theft(group, servers):
 def test_copy_made_by_hand(group, servers):
     """What "A node that needs repair" says, where no hook does it."""
     pg1, _, pg3 = servers
-    group.ask("node", "reclone", CLUSTER, "pg3")
+    group.ask("node", "reclone", CLUSTER, "pg3", "--yes")
     wait_for(lambda: "Run pg_basebackup on pg3 by hand" in group.reason(), "it says so")
     assert " standby.streaming " not in group.leader().log.rpartition(" clone.needed ")[2]
     pg3.stop()
@@ -314,13 +314,13 @@ def test_asynchronous_cluster_is_adopted_again(lab):
     for epoch in 1, 2:
         group.apply(*servers, durability={"acks": 0})
         wait_for(lambda e=epoch: all(f"/e{e}/" in server.value("SHOW pgregent.stamp") for server in servers), "stamps")
-        wait_for(lambda: group.cli("forget", CLUSTER), "it is forgotten", every=0.2, tolerates=(Refused,))
+        wait_for(lambda: group.cli("forget", CLUSTER, "--yes"), "it is forgotten", every=0.2, tolerates=(Refused,))
     group.stop()
 
 
 def test_let_go_and_taken_back(group, servers):
     epoch = group.status()["epoch"]
-    group.cli("forget", CLUSTER, "--release")
+    group.cli("forget", CLUSTER, "--release", "--yes")
     assert group.cli("status") == []
     assert "there is no cluster" in group.run("pause", CLUSTER, "--reason", "test").stderr
     assert servers[0].value("SHOW synchronous_standby_names") == 'ANY 1 ("pg2", "pg3")'
@@ -335,7 +335,7 @@ def test_r8_not_let_go_while_a_former_leader_stands_still(group, servers):
     former.host.pause()
     try:
         wait_for(lambda: group.leader() is not former and group.is_whole(), "another controller leads")
-        refused = group.run("forget", CLUSTER, "--release")
+        refused = group.run("forget", CLUSTER, "--release", "--yes")
     finally:
         former.host.resume()
     assert refused.returncode == 3 and "a controller has not reported" in refused.stderr

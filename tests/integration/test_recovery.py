@@ -65,7 +65,7 @@ def test_r2_release_that_breaks_off_is_taken_back():
         primary, leader = cluster.primary, cluster.lead("release.done:crash")
         follower = next(member for member in cluster.group if member is not leader)
         before = len(follower.log)
-        cluster.group.cli("forget", "main", "--release", expect=4)
+        cluster.group.cli("forget", "main", "--release", "--yes", expect=4)
         assert leader.process.wait(10) == -signal.SIGKILL
         leader.start()
         # Until the next election, a follower may not know that a release had begun, and call the cluster whole.
@@ -80,7 +80,7 @@ def test_r2_release_that_breaks_off_is_taken_back():
 @pytest.mark.on_request
 def test_r1_release_that_is_recorded_is_finished_by_the_next_leader(cluster):
     servers, leader = [cluster.primary, *cluster.standbys], cluster.lead("applied.released:crash")
-    cluster.group.cli("forget", "main", "--release", expect=4)
+    cluster.group.cli("forget", "main", "--release", "--yes", expect=4)
     assert leader.process.wait(10) == -signal.SIGKILL
     wait_for(lambda: [server.value("SHOW pgregent.stamp") for server in servers] == ["none"] * 3, "the stamps are gone")
     leader.start()
@@ -258,7 +258,7 @@ def test_r15_no_move_rests_on_a_standby_that_has_followed_a_restored_primary(clu
     wait_for(lambda: "has not adopted" in cluster.group.run("status").stdout, "people are told", every=POLL)
     assert "has not adopted" in cluster.group.run("switchover", CLUSTER).stderr
     assert cluster.node(ahead.name)["duty"] == "none"
-    cluster.group.cli("node", "reclone", CLUSTER, ahead.name)
+    cluster.group.cli("node", "reclone", CLUSTER, ahead.name, "--yes")
     cluster.wait_whole()
     cluster.switch_over(ahead)
 
@@ -478,11 +478,15 @@ def test_r14_price_does_not_rise_while_the_question_is_open(cluster):
     wait_for(lambda: far.value("SELECT pg_last_wal_receive_lsn() < %s", [cluster.explain()["forced_failover_keeps"]]),
              "it has fallen behind", every=POLL)
     command = cluster.group.shell_command("failover", "main", "--accept-data-loss").split()
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as operator:
+    keyboard, terminal = os.openpty()
+    with subprocess.Popen(command, stdin=terminal, stderr=subprocess.PIPE, text=True) as operator:
         assert "This may lose commits" in operator.stderr.readline()
         near.kill()
         wait_for(lambda: cluster.node(near.name)["health"] == "down", "its loss is noticed", every=POLL)
-        said = operator.communicate("y\n", timeout=60)[1]
+        os.write(keyboard, b"y\n")
+        said = operator.communicate(timeout=60)[1]
+    os.close(keyboard)
+    os.close(terminal)
     assert operator.returncode == 3 and "more would be lost than you accepted" in said, said
     cluster.lab.heal()
     near.start()

@@ -104,7 +104,7 @@ def test_password_and_network_survive_adoption_failover_and_clone(lab, servers):
     assert senders(pg2) == [("shipper", "10.7.0.1"), ("shipper", "10.7.0.3")]
     marker = pg3.data / "not-cloned"
     marker.touch()
-    group.cli("node", "reclone", CLUSTER, "pg3")
+    group.cli("node", "reclone", CLUSTER, "pg3", "--yes")
     wait_for(lambda: not marker.exists() and pg3.data.exists(), "pg3 is cloned", timeout=60)
     wait_primary(group, pg2)
     assert "keepalives_idle='7'" in conninfo(pg3)

@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from lab.controllers import BUILD
-from lab.guides import adapt, blocks, check_output, outputs
+from lab.guides import adapt, blocks, check_output, on_terminal, outputs
 from lab.hosts import Lab, wait_for
 from lab.installation import PAGE, TOKEN, Installation
 from lab.writer import check
@@ -160,7 +160,7 @@ def test_the_old_site_closes_although_the_new_group_cannot_log_in_there():
             wait_for(lambda: db1.status()["rule"]["names"] == ["db2"], "the east goes on", every=0.5)
             db1.run("pgregent rotate passwords")
             check_output(plan, db3.run(dry_run))
-            output = db3.run(take_over, "y\n")
+            output = db3.run(on_terminal(take_over), "y\n")
             check_output(result, output)
             assert "server-ca.crt" in output
             first = in_west.wait_write(db3.address)

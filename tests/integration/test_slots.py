@@ -213,7 +213,7 @@ def test_a_release_leaves_no_slot_of_pgregents(site):
     primary.sql("SELECT pg_create_physical_replication_slot('stays', true)")
     site.group.cli("switchover", CLUSTER, "--to", standbys[0].name, "--dry-run")
     wait_for(lambda: all("stays" in slots(standby) for standby in standbys), "copies", every=0.1)
-    site.group.cli("forget", CLUSTER, "--release")
+    site.group.cli("forget", CLUSTER, "--release", "--yes")
     assert "stays" in slots(primary) and not any(name.startswith("pgregent") for name in slots(primary))
     assert [set(slots(standby)) - {"changes"} for standby in standbys] == [set(), set()]
     wait_for(lambda: primary.value("SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") == 2,

@@ -5,6 +5,7 @@ requires a call of blocks() for each section that has commands.
 """
 import os
 import re
+import shlex
 import textwrap
 
 from lab.controllers import ROOT
@@ -56,6 +57,11 @@ def check_output(shown, printed):
         print("--- printed:", printed, "--- shown by the guide, but not printed:", *missing, sep="\n", flush=True)
     else:
         assert not missing, f"the guide shows {missing}, but the output is:\n{printed}"
+
+
+def on_terminal(script):
+    """@script as an operator runs it. The input of the result is typed on that terminal."""
+    return f"NO_COLOR=1 SHELL=/bin/bash script --quiet --return --command {shlex.quote(script)} /dev/null"
 
 
 def adapt(script, changes):

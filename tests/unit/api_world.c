@@ -117,6 +117,16 @@ static void answer(struct world *world, api_reply_cb done, void *ctx)
     }
 }
 
+static void answer_change(struct world *world, bool is_dry_run, api_reply_cb done, void *ctx)
+{
+    world->n_changes += !is_dry_run;
+    if (world->refuses_changes && !is_dry_run) {
+        done(ctx, ERR_REFUSED, PROBLEM(.code = "state_changed", .message = "this world stays as it is"));
+    } else {
+        answer(world, done, ctx);
+    }
+}
+
 static bool has_hook(void *data, const char *cluster, const char *name, enum hook_event event)
 {
     (void)data;
@@ -131,15 +141,21 @@ static void request(void *data, const struct request *request, api_reply_cb done
     if (world->on_request != NULL) {
         world->on_request(world);
     }
-    answer(world, done, ctx);
+    answer_change(world, world->is_dry_run || (request->kind == REQUEST_RESTART && request->flag), done, ctx);
+}
+
+static void order_backups(void *data, const struct core *core, json_t *order, api_reply_cb done, void *ctx)
+{
+    (void)core;
+    answer_change(data, json_is_true(json_object_get(order, "dry_run")), done, ctx);
 }
 
 static void declare(void *data, const struct core *core, const struct settings_proposal *proposal,
                     api_reply_cb done, void *ctx)
 {
-    (void)data;
+    struct world *world = data;
     (void)core;
-    (void)proposal;
+    world->n_changes += !proposal->is_dry_run;
     done(ctx, ERR_REFUSED, PROBLEM(.code = "agents_needed", .message = "this world has no agents"));
 }
 
@@ -162,10 +178,10 @@ static void save_revocation(void *data, const char *name, int64_t until_s, api_r
 
 static int rotate_passwords(void *data, const struct core *core, int64_t *ret_generation, struct error *err)
 {
-    (void)data;
-    (void)err;
+    struct world *world = data;
+    world->n_changes++;
     *ret_generation = core->record.epoch;
-    return ERR_OK;
+    return world->refuses_changes ? error_set(err, ERR_REFUSED, "this world stays as it is") : ERR_OK;
 }
 
 static void member_change(void *data, enum api_member_change change, const struct raftlog_member *member,
@@ -175,7 +191,7 @@ static void member_change(void *data, enum api_member_change change, const struc
     world->is_dry_run = false;
     world->change = change;
     world->member = *member;
-    answer(world, done, ctx);
+    answer_change(world, false, done, ctx);
 }
 
 static bool forward(void *data, const struct api_call *call, api_answer_cb done, void *ctx)
@@ -352,6 +368,7 @@ int world_open(void **state)
                                       .report = report,
                                       .request = request,
                                       .declare = declare,
+                                      .order_backups = order_backups,
                                       .check = check,
                                       .member_change = member_change,
                                       .revoke = save_revocation,

@@ -41,6 +41,8 @@ struct world {
     enum api_member_change change;
     struct raftlog_member member;
     struct api_call forwarded;
+    unsigned n_changes;   /* Requests of any kind but dry runs. */
+    bool refuses_changes; /* Whatever @code says. */
     /* Set: requests are answered only by world_reply(). */
     bool delays;
     api_reply_cb done;

@@ -55,7 +55,7 @@ static void open_stream(struct world *world, struct captured *stream)
     stream->pipe.data = stream;
 }
 
-/* @terminal: a descriptor for all three streams; -1: pipes. */
+/* @terminal: a descriptor for all three streams; -1: pipes. Without @input, it is only for the first. */
 static void run_program(struct world *world, const char *who, const char *variable, int terminal,
                         const char *input, int exit_code, const char *arguments)
 {
@@ -65,7 +65,7 @@ static void run_program(struct world *world, const char *who, const char *variab
     /* NOLINTBEGIN(performance-no-int-to-ptr): libuv takes strings that it only reads without const. */
     char *environment[] = {endpoints, ca, cert, key, home, (char *)(uintptr_t)variable, NULL};
     uv_write_t write;
-    uv_buf_t buffer = uv_buf_init((char *)(uintptr_t)input, (unsigned)strlen(input));
+    uv_buf_t buffer = uv_buf_init((char *)(uintptr_t)input, input == NULL ? 0 : (unsigned)strlen(input));
     /* NOLINTEND(performance-no-int-to-ptr) */
     (void)snprintf(text, sizeof text, "%s", arguments);
     unsigned n = 1;
@@ -79,7 +79,8 @@ static void run_program(struct world *world, const char *who, const char *variab
     (void)snprintf(home, sizeof home, "HOME=%s", world->directory);
 
     (void)memset(&run, 0, sizeof run);
-    run.n_open = terminal < 0 ? 3 : 1;
+    const bool captures = terminal < 0 || input == NULL;
+    run.n_open = captures ? 3 : 1;
     uv_stdio_container_t stdio[] = {
         {.flags = UV_CREATE_PIPE | UV_READABLE_PIPE, .data.stream = (uv_stream_t *)&run.in},
         {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&run.out.pipe},
@@ -87,10 +88,14 @@ static void run_program(struct world *world, const char *who, const char *variab
     };
     if (terminal < 0) {
         assert_int_equal(uv_pipe_init(&world->loop, &run.in, 0), 0);
+    } else {
+        stdio[0] = (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = terminal};
+    }
+    if (captures) {
         open_stream(world, &run.out);
         open_stream(world, &run.err);
     } else {
-        stdio[0] = stdio[1] = stdio[2] = (uv_stdio_container_t){.flags = UV_INHERIT_FD, .data.fd = terminal};
+        stdio[1] = stdio[2] = stdio[0];
     }
     const uv_process_options_t options = {.file = PGREGENT_PROGRAM,
                                           .args = argv,
@@ -99,13 +104,15 @@ static void run_program(struct world *world, const char *who, const char *variab
                                           .stdio_count = 3,
                                           .exit_cb = on_exit_of};
     assert_int_equal(uv_spawn(&world->loop, &run.process, &options), 0);
-    if (terminal < 0) {
+    if (captures) {
         assert_int_equal(uv_read_start((uv_stream_t *)&run.out.pipe, on_room, on_output), 0);
         assert_int_equal(uv_read_start((uv_stream_t *)&run.err.pipe, on_room, on_output), 0);
+    }
+    if (terminal < 0) {
         assert_int_equal(uv_write(&write, (uv_stream_t *)&run.in, &buffer, 1, on_written), 0);
     }
     world_wait(world, &run.is_done);
-    if (run.exit_code != exit_code) {
+    if (exit_code == EXIT_ANY ? run.exit_code < 0 || run.exit_code > EXIT_UNKNOWN : run.exit_code != exit_code) {
         fail_msg("pgregent %s: exit code %d, not %d\n%s%s", arguments, (int)run.exit_code, exit_code,
                  run.out.text, run.err.text);
     }
@@ -115,6 +122,11 @@ void pgregent_as(struct world *world, const char *who, const char *input, int ex
                  const char *arguments)
 {
     run_program(world, who, NULL, -1, input, exit_code, arguments);
+}
+
+void pgregent_reading(struct world *world, int input, int exit_code, const char *arguments)
+{
+    run_program(world, "operator", NULL, input, NULL, exit_code, arguments);
 }
 
 void pgregent_on_terminal(struct world *world, const char *variable, const char *input, int exit_code,

@@ -4,7 +4,7 @@
 
 #include "api_world.h"
 
-enum { EXIT_DONE, EXIT_FAILED, EXIT_USAGE, EXIT_REFUSED, EXIT_UNKNOWN };
+enum { EXIT_DONE, EXIT_FAILED, EXIT_USAGE, EXIT_REFUSED, EXIT_UNKNOWN, EXIT_ANY /* Of these. */ };
 
 struct captured {
     uv_pipe_t pipe;
@@ -27,6 +27,9 @@ extern struct run run; /* The last one. */
 void pgregent_as(struct world *world, const char *who, const char *input, int exit_code,
                  const char *arguments);
 void pgregent(struct world *world, int exit_code, const char *arguments);
+
+/* The same with the descriptor @input as its standard input. */
+void pgregent_reading(struct world *world, int input, int exit_code, const char *arguments);
 
 /* The same on a terminal, where @input is typed. All output is in run.out. @variable may be NULL. */
 void pgregent_on_terminal(struct world *world, const char *variable, const char *input, int exit_code,

@@ -46,6 +46,9 @@ test('health', executable('test_health', 'test_health.c', 'pg_server.c', depende
   suite: 'unit', timeout: 240)
 test('cli', executable('test_cli', 'test_cli.c', 'api_world.c', 'cli_run.c', dependencies: [api_dep, cmocka],
   c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())), suite: 'unit', depends: pgregent, timeout: 240)
+test('cli_consent', executable('test_cli_consent', 'test_cli_consent.c', 'api_world.c', 'cli_run.c',
+  dependencies: [api_dep, cmocka], c_args: '-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path())),
+  suite: 'unit', depends: pgregent, timeout: 240)
 test('cli_golden', executable('test_cli_golden', 'test_cli_golden.c', 'api_world.c', 'cli_run.c',
   dependencies: [agents_dep, api_dep, fitness_dep, path_dep, reads_dep, restart_dep, return_dep, cmocka],
   c_args: ['-DPGREGENT_PROGRAM="@0@"'.format(pgregent.full_path()),

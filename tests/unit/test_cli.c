@@ -306,7 +306,7 @@ static void test_data_loss_has_a_price_tag_and_a_question(void **state)
     assert_int_equal(world->request.kept_lsn, 0x4000000);
     world->on_request = on_move;
     world->core.record.committed_epoch = 7;
-    pgregent_as(world, "operator", "y\n", EXIT_DONE, "failover main --accept-data-loss");
+    pgregent_on_terminal(world, NULL, "y\n", EXIT_DONE, "failover main --accept-data-loss");
     assert_int_equal(world->request.committed_epoch, 7);
     assert_int_equal(world->request.kind, REQUEST_FAILOVER);
     assert_true(world->request.flag);
@@ -328,21 +328,21 @@ static void test_forget_names_the_standbys_that_may_have_diverged(void **state)
 {
     struct world *world = *state;
     world->core.streaming = NODE_BIT(PG2) | NODE_BIT(PG3);
-    pgregent(world, EXIT_DONE, "forget main");
+    pgregent(world, EXIT_DONE, "forget main --yes");
     assert_string_equal(run.err.text, "");
     world->core.record.nodes[PG2].duty = DUTY_RECLONE;
     world->core.attached = world->core.streaming = NODE_BIT(PG2);
-    pgregent(world, EXIT_DONE, "forget main");
+    pgregent(world, EXIT_DONE, "forget main --yes");
     expect_text(run.err.text, "warning: pg2 was waiting for a rewind or re-clone");
     expect_text(run.err.text, "warning: pg3 was not streaming from the primary");
     world->code = ERR_REFUSED;
-    pgregent(world, EXIT_REFUSED, "forget main --release");
+    pgregent(world, EXIT_REFUSED, "forget main --release --yes");
     assert_null(strstr(run.err.text, "warning"));
 }
 
 /* --- Terminals */
 
-static void test_destructive_commands_ask_only_on_a_terminal(void **state)
+static void test_destructive_commands_ask_on_a_terminal(void **state)
 {
     struct world *world = *state;
     static const char *const commands[] = {
@@ -359,7 +359,6 @@ static void test_destructive_commands_ask_only_on_a_terminal(void **state)
         assert_string_equal(world->member.name, "");
         pgregent_on_terminal(world, NULL, "y\n", EXIT_DONE, commands[i]);
         pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, with_yes);
-        pgregent(world, EXIT_DONE, commands[i]);
     }
     pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, "switchover main --dry-run");
     pgregent_on_terminal(world, NULL, "n\n", EXIT_DONE, "node drain main pg2");
@@ -444,16 +443,16 @@ static void test_a_long_operation_starts_and_can_be_waited_for(void **state)
 {
     struct world *world = *state;
     struct record *record = &world->core.record;
-    pgregent(world, EXIT_DONE, "node reclone main pg3");
+    pgregent(world, EXIT_DONE, "node reclone main pg3 --yes");
     expect_text(run.out.text,
                 "does that in the background\n  HINT: Follow it with \"pgregent status main --wait\".\n");
     world->on_request = on_reclone;
-    pgregent(world, EXIT_DONE, "node reclone main pg3 --wait");
+    pgregent(world, EXIT_DONE, "node reclone main pg3 --yes --wait");
     assert_int_equal(record->nodes[PG3].duty, DUTY_NONE);
     expect_text(run.out.text, "pg3 is re-cloned and streaming");
     record->ledger[record->n_ledger++] = (struct hook_result){
         .name = "node", .event = HOOK_RECLONE, .epoch = 7, .node = "pg3", .output = "disk full"};
-    pgregent(world, EXIT_FAILED, "node reclone main pg3 --wait");
+    pgregent(world, EXIT_FAILED, "node reclone main pg3 --yes --wait");
     expect_text(run.err.text, "pg3 could not be re-cloned\n  DETAIL: disk full\n");
     pgregent(world, EXIT_FAILED, "status main --wait");
 }
@@ -591,7 +590,7 @@ static void test_a_single_cluster_needs_no_name(void **state)
         {"pause --reason x", REQUEST_PAUSE, ""},
         {"resume", REQUEST_RESUME, ""},
         {"node drain pg3", REQUEST_DRAIN, "pg3"},
-        {"forget", REQUEST_FORGET, ""},
+        {"forget --yes", REQUEST_FORGET, ""},
     };
     for (size_t i = 0; i < sizeof queries / sizeof queries[0]; i++) {
         pgregent(world, EXIT_DONE, queries[i]);
@@ -801,7 +800,7 @@ int main(void)
         TEST(test_data_loss_has_a_price_tag_and_a_question),
         TEST(test_a_primary_that_answers_is_not_replaced_unasked),
         TEST(test_forget_names_the_standbys_that_may_have_diverged),
-        TEST(test_destructive_commands_ask_only_on_a_terminal),
+        TEST(test_destructive_commands_ask_on_a_terminal),
         TEST(test_a_switchover_shows_its_impact_before_it_asks),
         TEST(test_color_needs_a_terminal_and_yields_to_no_color),
         TEST(test_user_text_cannot_control_the_terminal),

@@ -4,7 +4,7 @@ test_site_takeover.py types the rest of the guide, in which the hosts return.
 """
 import pytest
 
-from lab.guides import blocks
+from lab.guides import blocks, on_terminal
 from lab.installation import NEWEST, TOKEN, Installation
 from lab.machines import Machine
 from lab.procedures import switch_over
@@ -27,7 +27,8 @@ def test_loss_of_two_hosts_with_the_primary(lab):
 
     wait_for(lambda: "no quorum" in db1.run("pgregent status", expect=None), "db1 has lost its quorum", every=0.5)
     assert "--accept-data-loss" in db1.run("pgregent site takeover --yes", expect=3)
-    token = TOKEN.search(db1.run(take_over, typed="y\n"))[1]
+    assert "--yes" in db1.run(take_over, typed="y\n", expect=3)
+    token = TOKEN.search(db1.run(on_terminal(take_over), typed="y\n"))[1]
     client.wait_write(db1.address)
     db1.run(remove)
     site.machines[1:] = [Machine(lab, f"db{number}", f"10.0.0.{10 + number}", NEWEST) for number in (4, 5)]

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from lab.guides import adapt, blocks, check_output, outputs
+from lab.guides import adapt, blocks, check_output, on_terminal, outputs
 from lab.installation import NEWEST, Installation
 from lab.waits import NotYet, wait_for
 from lab.writer import check
@@ -144,7 +144,7 @@ def force_a_failover(site, client):
     crash_for_good(site, db3)
     with site.without_power(db1):
         check_output(*outputs(PAGE, "The failover is blocked"), wait_status(db2, "failover_blocked", "host_down"))
-        check_output(question, db2.run(force, typed="y\n"))
+        check_output(question, db2.run(on_terminal(force), typed="y\n"))
         client.wait_write(db2.address)
         assert "commits are asynchronous" in wait_status(db2)
         # It has diverged, so its agent may stop it for a rewind before systemctl returns.

@@ -4,7 +4,7 @@ import time
 import pytest
 
 from lab import postgres
-from lab.guides import adapt, blocks, check_output, outputs
+from lab.guides import adapt, blocks, check_output, on_terminal, outputs
 from lab.installation import NEWEST, POOLED_DSN, Installation, ask
 from lab.procedures import check_logins, shell, switch_over
 from lab.waits import wait_for
@@ -49,10 +49,11 @@ def test_repair_of_a_standby(lab):
                  db1.run(*blocks("repair.md", "The node is down, or does not follow the primary")))
     check_repaired()
     lose_the_table()
-    check_output(*outputs("repair.md", "Its files are damaged"), db1.run(*blocks("repair.md", "Its files are damaged")))
+    check_output(*outputs("repair.md", "Its files are damaged"),
+                 db1.run(on_terminal(*blocks("repair.md", "Its files are damaged")), typed="y\n"))
     check_repaired()
     db3.run(f"systemctl stop {db3.unit}; rm -r {db3.data}")
-    db3.run(adapt(*blocks("repair.md", "Its disk was replaced"), {"18": NEWEST}))
+    db3.run(on_terminal(adapt(*blocks("repair.md", "Its disk was replaced"), {"18": NEWEST})), typed="y\n")
     check_repaired()
     wait_for(lambda: len(db1.status()["rule"]["names"]) == 2, "db3 is synchronous", every=0.5)
     site.wait_healthy(can_fail_over=True)

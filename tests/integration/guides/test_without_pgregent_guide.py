@@ -2,7 +2,7 @@
 import pytest
 import yaml
 
-from lab.guides import adapt, blocks, check_output, fenced, outputs
+from lab.guides import adapt, blocks, check_output, fenced, on_terminal, outputs
 from lab.installation import Installation
 from lab.waits import wait_for
 from lab.writer import check
@@ -22,7 +22,7 @@ def control(verb, *machines):
 def release_and_readopt(site, client):
     db1 = site.machines[0]
     check_output(*outputs(PAGE, "Stop managing a cluster"),
-                 db1.run(*blocks("without-pgregent.md", "Stop managing a cluster")))
+                 db1.run(on_terminal(*blocks("without-pgregent.md", "Stop managing a cluster")), typed="y\n"))
     assert "db2" in db1.value("SHOW synchronous_standby_names")
     client.wait_write(db1.address)
     _, apply = blocks(PAGE, "Re-adopt a cluster")
@@ -77,7 +77,7 @@ def test_release_and_failover_by_hand(lab):
     forget, apply = blocks("without-pgregent.md", "Re-adopt a cluster")
     control("start", primary, standby)
     wait_for(lambda: primary.status()["leader"], "the controllers have a leader", every=0.5)
-    primary.run(forget)
+    primary.run(on_terminal(forget), typed="y\n")
     specification = yaml.safe_load(primary.run("cat main.yaml"))
     specification["nodes"] = [node for node in specification["nodes"] if node["name"] != "db1"]
     primary.run("cat >main.yaml", yaml.safe_dump(specification))

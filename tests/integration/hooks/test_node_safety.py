@@ -470,7 +470,7 @@ def test_a_switchover_and_a_clone_request_no_fast_checkpoint_of_a_busy_primary(s
     group = make_busy(servers, lab, {"name": "broken", "command": "/bin/false", "events": ["pause"]})
     group.cli("switchover", "main", "--to", "pg2", "--skip-hook", "broken")
     wait_for(group.is_whole, "pg1 has rejoined", timeout=60)
-    group.cli("node", "reclone", "main", "pg1")
+    group.cli("node", "reclone", "main", "pg1", "--yes")
     wait_for(lambda: "BASE_BACKUP" in log_as_primary(pg2), "the clone begins")
     assert_no_fast_checkpoint(pg2)
     pg2.sql("CHECKPOINT")
