@@ -113,7 +113,7 @@ class Oracle:
                 self._state.contents = dict.fromkeys(self._state.contents, written[-1].contents)
                 self._state.files = dict.fromkeys(self._state.files)  # Unknown, since a table may have grown.
             self.log("  restore --confirm")
-            command = self._start("restore --confirm")
+            command = self._start("restore --confirm --yes")
             with contextlib.suppress(subprocess.TimeoutExpired):
                 command.wait(OUTAGE_S)
         answer = self._finish(command)
