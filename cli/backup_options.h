@@ -6,7 +6,7 @@
     X(REPO, "repo", "URL", "s3://BUCKET/PATH, or a directory that all database hosts share")                 \
     X(REPO_CONFIG, "repo-config", "FILE", "options of pgBackRest, such as the keys of S3")                   \
     X(STANZA, "stanza", "NAME", "the cluster's name in the repository; default: CLUSTER")                    \
-    X(KEEP, "keep", "DAYS", "how far back the cluster can be restored; default: 14")                         \
+    X(KEEP, "keep", "DAYS", "how far back the cluster can be restored; default: 14 in a new repository")     \
     X(EVERY, "every", "TIME", "between backups, or 0 for none; default: 24h")                                \
     X(FULL_EVERY, "full-every", "TIME", "between full backups; default: 7d")                                 \
     X(PROVE_EVERY, "prove-every", "TIME", "between test restores, or 0 for none; default: 7d")               \

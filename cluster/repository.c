@@ -1,39 +1,22 @@
 #include "cluster/repository.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/json_stream.h"
 #include "base/names.h"
 #include "base/scram.h"
+#include "cluster/repository_options.h"
 
 #define LOWER "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define WORD  LOWER "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
 
-enum { STANZA_MAX = 63, LOCATION_MAX = 200, LINE_MAX_BYTES = 4096 };
+enum { STANZA_MAX = 63, LOCATION_MAX = 200 };
 
-/* The agent sets these for its own host, or for each run. */
-static const char *const own_patterns[] = {"pg*",          "db-path",
-                                           "db-port",      "db-socket-path",
-                                           "log-*",        "lock-path",
-                                           "spool-path",   "backup-standby",
-                                           "tls-server-*", "recovery-option",
-                                           "link-*",       "tablespace-map*",
-                                           "delta",        NULL};
-static const char *const refused_patterns[] = {"*cmd*",      "config*",     "repo-*", "repo1-host*",
-                                               "repo[2-9]*", "repo1[0-9]*", NULL};
-static const char *const secret_patterns[] = {"*-key", "*-secret", "*-pass*", "*-token", NULL};
 /* If one command had its own, the backups and the archive would not fit together. */
 static const char *const shared_patterns[] = {"repo1-path",  "repo1-type",     "*-bucket",
                                               "*-container", "repo1-cipher-*", NULL};
-static const char *const list_patterns[] = {"*exclude", "db-include",   "annotation", "*-tag",
-                                            "*-map",    "*-known-host", NULL};
-static const char *const switch_patterns[] = {"*-async",  "*-check", "*-copy",     "checksum-page*",
-                                              "*-auto",   "resume",  "*-fast",     "*link",
-                                              "*-bundle", "*-block", "*-verify-*", NULL};
 
 static bool has_only(const char *text, const char *characters)
 {
@@ -58,177 +41,6 @@ static char *trim(char *text)
 }
 
 /* --- From the operator's words */
-
-enum rank { RANK_GLOBAL, RANK_GLOBAL_COMMAND, RANK_STANZA, RANK_STANZA_COMMAND, RANK_OTHER };
-
-/* One pass over the file, for the sections of one rank. */
-struct reading {
-    const char *stanza;
-    enum rank wanted, rank;
-    char command[STANZA_MAX + 2]; /* Of the present section, with its colon. */
-    unsigned number;
-    json_t *options, *found; /* Of earlier passes, and of this one. */
-    struct repository_remarks *remarks;
-};
-
-#define DOUBT(reading, format, ...)                                                                          \
-    (void)text_format((reading)->remarks->doubt, PHRASE_SIZE, "line %u: " format, (reading)->number,         \
-                      __VA_ARGS__)
-
-static char *fold(char *text)
-{
-    for (char *at = text; *at != '\0'; at++) {
-        *at = (char)(*at == '_' ? '-' : tolower((unsigned char)*at));
-    }
-    return text;
-}
-
-/* Without a comment behind it, and without quotes around it. */
-static char *unwrap(char *text)
-{
-    char *end = *text == '"' || *text == '\'' ? strchr(text + 1, *text) : NULL;
-    if (end != NULL && strchr("#;", end[1 + strspn(end + 1, " \t")]) != NULL) {
-        *end = '\0';
-        return trim(text + 1);
-    }
-    for (char *at = text; *at != '\0'; at++) {
-        if (isblank((unsigned char)*at) && (at[1] == '#' || at[1] == ';')) {
-            *at = '\0';
-            break;
-        }
-    }
-    return trim(text);
-}
-
-static bool read_heading(struct reading *reading, char *line)
-{
-    if (!ends_with(line, "]")) {
-        return false;
-    }
-    line[strlen(line) - 1] = '\0';
-    char *name = trim(line + 1), *colon = strchr(name, ':');
-    (void)text_format(reading->command, sizeof reading->command, "%.60s%s",
-                      colon != NULL ? fold(trim(colon + 1)) : "", colon != NULL ? ":" : "");
-    name[strcspn(name, ": ")] = '\0';
-    reading->rank = strcmp(name, reading->stanza) == 0 ? (colon != NULL ? RANK_STANZA_COMMAND : RANK_STANZA)
-                    : strcasecmp(name, "global") == 0  ? (colon != NULL ? RANK_GLOBAL_COMMAND : RANK_GLOBAL)
-                                                       : RANK_OTHER;
-    if (reading->rank == RANK_OTHER && reading->wanted == RANK_OTHER) {
-        text_join(reading->remarks->left_out, PHRASE_SIZE, ", ",
-                  PHRASE("[%.63s]", has_only(name, WORD ".") ? name : "?"));
-    }
-    return true;
-}
-
-static const char *read_value(const char *name, char *value)
-{
-    if (strstr(name, "-pass") != NULL) { /* As pgBackRest does. Any other reading would lock a repository. */
-        return value;
-    }
-    value = unwrap(value);
-    if (matches_any(switch_patterns, name)) {
-        const char *word = PHRASE(" %s ", fold(value));
-        return strstr(" yes true on 1 ", word) != NULL    ? "y"
-               : strstr(" no false off 0 ", word) != NULL ? "n"
-                                                          : value;
-    }
-    return ends_with(name, "-type") || ends_with(name, "-style") ? fold(value) : value;
-}
-
-static bool read_option(struct reading *reading, const char *name, const char *value)
-{
-    /* The plan shows one retention, and backup and expire must agree on it. */
-    const char *key = PHRASE("%s%s", starts_with(name, "repo1-retention-") ? "" : reading->command, name);
-    const char *earlier = json_string_value(json_object_get(reading->found, key)), *other;
-    json_t *ignored;
-    void *next;
-    if (matches_any(own_patterns, name)) {
-        text_join(reading->remarks->left_out, PHRASE_SIZE, ", ", name);
-        return true;
-    }
-    if (earlier != NULL && !matches_any(list_patterns, name) && strcmp(earlier, value) != 0) {
-        DOUBT(reading, "%s is set a second time, to another value", name);
-    }
-    json_object_foreach_safe(reading->options, next, other, ignored)
-    {
-        if (ends_with(other, PHRASE(":%s", key))) { /* [STANZA] overrides [global:COMMAND]. */
-            (void)json_object_del(reading->options, other);
-        }
-    }
-    return json_object_set_new(reading->found, key,
-                               earlier != NULL && matches_any(list_patterns, name)
-                                   ? json_sprintf("%s\n%s", earlier, value)
-                                   : json_string(value)) == 0;
-}
-
-static bool read_line(struct reading *reading, char *line)
-{
-    char *value = strchr(line, '=');
-    if (*line == '[') {
-        return read_heading(reading, unwrap(line));
-    }
-    if (*line == '\0' || *line == '#' || *line == ';' || reading->rank != reading->wanted) {
-        return true;
-    }
-    if (reading->rank == RANK_OTHER) {
-        if (starts_with(line, "repo1-cipher-pass") &&
-            json_object_get(reading->options, "repo1-cipher-pass") == NULL) {
-            DOUBT(reading, "repo1-cipher-pass is only in the section of another stanza than \"%.63s\"",
-                  reading->stanza);
-        }
-        return true;
-    }
-    /* A key in base64 that stands alone on its line must not be quoted as a name. */
-    if (value == NULL || (value[strspn(value, "=")] == '\0' && line + strspn(line, LOWER " \t") != value)) {
-        return false;
-    }
-    *value++ = '\0';
-    const char *name = fold(trim(line));
-    return has_only(name, LOWER) && read_option(reading, name, read_value(name, trim(value)));
-}
-
-/* As in pgBackRest, a section of a higher rank overrides the others wherever it stands. */
-int repository_read_options(const char *text, const char *stanza, json_t *options,
-                            struct repository_remarks *ret_remarks, struct error *err)
-{
-    int code = ERR_OK;
-    *ret_remarks = (struct repository_remarks){0};
-    text += starts_with(text, "\xEF\xBB\xBF") ? 3 : 0;
-    for (enum rank rank = RANK_GLOBAL; rank <= RANK_OTHER && code == ERR_OK; rank++) {
-        struct reading reading = {.stanza = stanza,
-                                  .wanted = rank,
-                                  .options = options,
-                                  .found = json_object(),
-                                  .remarks = ret_remarks};
-        for (const char *at = text; *at != '\0' && code == ERR_OK;) {
-            char line[LINE_MAX_BYTES];
-            const size_t length = strcspn(at, "\n");
-            reading.number++;
-            if (length >= sizeof line) {
-                code = error_set(err, ERR_INVALID, "line %u is too long", reading.number);
-            } else if (!read_line(&reading, trim(text_format(line, sizeof line, "%.*s", (int)length, at)))) {
-                code =
-                    error_set(err, ERR_INVALID,
-                              "line %u: expected an option of pgBackRest, such as repo1-s3-region=eu-west-1",
-                              reading.number);
-            }
-            at += length + (at[length] == '\n');
-        }
-        (void)json_object_update_new(options, reading.found);
-    }
-    if (json_text_is(options, "repo1-cipher-type", "none") &&
-        json_object_get(options, "repo1-cipher-pass") != NULL) {
-        (void)text_format(ret_remarks->doubt, PHRASE_SIZE,
-                          "repo1-cipher-pass has no effect with repo1-cipher-type=none");
-    }
-    return code;
-}
-
-bool repository_has_odd_passphrase(const json_t *options)
-{
-    const char *passphrase = json_text_at(options, "repo1-cipher-pass");
-    return strcmp(unwrap(TEXT("%s", passphrase)), passphrase) != 0;
-}
 
 static void set_default(json_t *options, const char *name, const char *value)
 {
@@ -292,9 +104,11 @@ static int complete(json_t *options, struct error *err)
     }
     if (json_object_get(options, "repo1-retention-full") == NULL) {
         set_default(options, "repo1-retention-full-type", "time");
-        set_default(options, "repo1-retention-full", "14");
+        set_default(options, "repo1-retention-full", DEFAULT_KEEP_DAYS);
     }
-    set_default(options, "compress-type", "zst");
+    if (!json_text_is(options, "compress", "n")) {
+        set_default(options, "compress-type", "zst");
+    }
     return ERR_OK;
 }
 
@@ -307,7 +121,7 @@ static json_t *split_off(json_t *options)
     json_object_foreach_safe(options, next, key, value)
     {
         const char *last = strrchr(json_string_value(value), '\n');
-        if (strchr(key, ':') != NULL || (last != NULL && matches_any(list_patterns, key))) {
+        if (strchr(key, ':') != NULL || (last != NULL && option_is_list(key))) {
             more = more != NULL ? more : json_object();
             (void)json_object_set(more, key, value);
             (void)(strchr(key, ':') != NULL ? json_object_del(options, key)
@@ -352,8 +166,7 @@ json_t *repository_list_options(const json_t *definition)
 static int check_option(const char *key, const json_t *value, struct error *err)
 {
     const char *name = strchr(key, ':') != NULL ? strchr(key, ':') + 1 : key;
-    if (!has_only(key, LOWER ":") || *key == ':' || !has_only(name, LOWER) ||
-        matches_any(own_patterns, name) || matches_any(refused_patterns, name)) {
+    if (!has_only(key, LOWER ":") || *key == ':' || !has_only(name, LOWER) || option_is_refused(name)) {
         return error_set(err, ERR_INVALID,
                          "the option %.60s is not supported: pgregent uses one repository, repo1, which each "
                          "host reaches directly",
@@ -363,8 +176,7 @@ static int check_option(const char *key, const json_t *value, struct error *err)
         return error_set(err, ERR_INVALID,
                          "the option %.60s must be the same for all commands: move it to [global]", name);
     }
-    if (json_string_length(value) == 0 ||
-        !is_printable(json_string_value(value), matches_any(list_patterns, name))) {
+    if (json_string_length(value) == 0 || !is_printable(json_string_value(value), option_is_list(name))) {
         return error_set(err, ERR_INVALID, "the option %.60s needs a value, on one line", name);
     }
     return ERR_OK;
@@ -411,7 +223,7 @@ void repository_hide_secrets(const json_t *definition, char *text)
     json_object_foreach(options, name, value)
     {
         const size_t length = json_string_length(value);
-        for (char *at = text; length >= SHORTEST && matches_any(secret_patterns, name) &&
+        for (char *at = text; length >= SHORTEST && option_is_secret(name) &&
                               (at = strstr(at, json_string_value(value))) != NULL;
              at += length) {
             (void)memset(at, '*', length);

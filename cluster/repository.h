@@ -14,6 +14,7 @@
  *
  *   test     Changes no server. Refuses a repository that this host cannot use. "token" is "leave", "expect" or "take":
  *            a file by which the hosts prove that they share a path. It is "none" if the first has found that path full.
+ *            If the caller "foresees", the result has the number of "expiring_backups".
  *   create   On the primary: creates the stanza.
  *   use      Makes it the repository of archive_command.
  *   mark     On the primary: commits, and waits until that is archived. The result has "lsn" and "time_ms". If the caller
@@ -71,20 +72,6 @@
 #define SIGN_OF_LIFE "pgregent-alive"
 
 enum { REPOSITORY_ID_SIZE = 33, BACKUP_PORT = 7435 };
-
-/* Each is "" if there is nothing to say. */
-struct repository_remarks {
-    char left_out[PHRASE_SIZE]; /* The options about one host, and the sections of other stanzas. */
-    char doubt[PHRASE_SIZE];    /* The file was read as 0.4.0 read it, but may mean something else. */
-};
-
-/* Adds the options for @stanza in the text of a pgBackRest configuration file to @options, in the form of
- * repository_list_options(). No remark or error quotes a value. */
-int repository_read_options(const char *text, const char *stanza, json_t *options,
-                            struct repository_remarks *ret_remarks, struct error *err);
-
-/* Does the passphrase seem to have quotes around it, or a comment behind it? Those are part of it. */
-bool repository_has_odd_passphrase(const json_t *options);
 
 /* Without blanks around it, and without slashes at its end. */
 char *repository_tidy_location(const char *location, char ret_location[PHRASE_SIZE]);

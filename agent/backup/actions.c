@@ -15,6 +15,7 @@
 #include "agent/worker/local.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
+#include "cluster/repository_file.h"
 
 #define TOKEN_PATH(repository) TEXT("%s/.pgregent-test", (repository)->location)
 
@@ -89,12 +90,13 @@ static void test(struct job *job)
             strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10)) {
         (void)unlink(TOKEN_PATH(&survey.repository));
     }
-    if (survey.catalog.system_identifier == 0 &&
-        repository_has_odd_passphrase(json_object_get(survey.repository.definition, "options"))) {
-        job_refuse(job, PROBLEM(.code = "repository_unusable",
-                                .message = "repo1-cipher-pass has quotes around it or a comment behind it",
-                                .detail = "pgBackRest would take those as part of the passphrase, for good.",
-                                .hint = "Remove them, or choose another passphrase."));
+    const char *oddity =
+        repository_find_odd_passphrase(json_object_get(survey.repository.definition, "options"));
+    if (survey.catalog.system_identifier == 0 && oddity != NULL) {
+        job_refuse(
+            job, PROBLEM(.code = "repository_unusable", .message = PHRASE("repo1-cipher-pass has %s", oddity),
+                         .detail = "The repository would get another passphrase than you mean, for good.",
+                         .hint = "Write only the passphrase there, and save the file as UTF-8."));
     }
     json_t *shown = describe(job, &survey.repository);
     const bool has_timeout =
@@ -108,6 +110,13 @@ static void test(struct job *job)
         "archives_elsewhere",
         has_other(job, "archive_command") || (job->version >= 15 && has_other(job, "archive_library")),
         "has_timeout", has_timeout, "is_full", is_full);
+    (void)json_object_update_new(
+        job->result,
+        json_pack("{s:b, s:o, s:o*}", "has_backups",
+                  survey.catalog.n_backups > 0 || survey.catalog.has_earlier, "left_out",
+                  store_list_left_out(&survey.repository), "expiring_backups",
+                  json_flag_at(job->arguments, "foresees") ? expire_foresee(job, &survey) : NULL));
+    (void)json_object_set_new(job->result, "warning", json_printable(store_recall_warnings()));
 }
 
 static void create(struct job *job)
@@ -124,6 +133,7 @@ static void create(struct job *job)
                 .message = PHRASE("could not create the stanza in %s", repository.location),
                 .hint =
                     "Check that the keys may write there, and that this pgBackRest supports your PostgreSQL."));
+    job->result = json_pack("{s:o*}", "warning", json_printable(store_recall_warnings()));
 }
 
 /* A host that has joined later must see the stanza too. */

@@ -30,6 +30,8 @@ void take_recheck(struct job *job);
 
 struct survey;
 json_t *expire_backups(struct job *job, const struct survey *survey, bool is_before_backup);
+/* How many backups that would delete now, or JSON null if pgBackRest does not tell. It changes nothing. */
+json_t *expire_foresee(struct job *job, const struct survey *survey);
 
 /* --- proof.c: the task "proof". Its copy belongs to the holder of SLOT_PROOF. */
 

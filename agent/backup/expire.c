@@ -1,4 +1,4 @@
-/* Deletes the backups that the retention no longer covers. */
+/* Deletes the backups that the retention no longer covers. No other call of pgBackRest deletes any. */
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,12 +8,27 @@
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/survey.h"
 #include "agent/backup/task.h"
+#include "agent/postmaster.h"
 #include "base/clock.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/problem_json.h"
+#include "cluster/repository_options.h"
 
 enum { BALLAST_BYTES = 32 << 20, DAY_MS = 86400000 };
+
+/* Has the operator asked for backups to expire, here and now? `backup setup` stores no retention of its own for a repository
+ * that has backups. The leader says "keeps_all" in the days after a restore. */
+static bool may_expire(const struct job *job, const struct repository *repository)
+{
+    const json_t *options = json_object_get(repository->definition, "options"),
+                 *more = json_object_get(repository->definition, "more");
+    const char *automatic = json_object_get(more, "backup:expire-auto") != NULL
+                                ? json_text_at(more, "backup:expire-auto")
+                                : json_text_at(options, "expire-auto");
+    return options_have_retention(options) && !json_flag_at(job->arguments, "keeps_all") &&
+           !(strcmp(automatic, "n") == 0 && json_text_is(job->arguments, "kind", "backup"));
+}
 
 static bool is_sound(const struct job *job, const struct backup *backup)
 {
@@ -26,32 +41,59 @@ static bool is_sound(const struct job *job, const struct backup *backup)
     return !backup->has_bad_pages;
 }
 
-json_t *expire_backups(struct job *job, const struct survey *survey, bool is_before_backup)
+/* What the retention covers. */
+struct cover {
+    const struct backup *oldest; /* NULL: it reaches further back than the backups. */
+    unsigned n_full, n_sound;
+};
+
+/* pgBackRest's rule, but only sound backups count. */
+static struct cover find_cover(const struct job *job, const struct survey *survey)
 {
-    const struct repository *repository = &survey->repository;
-    const struct catalog *catalog = &survey->catalog;
-    const json_t *options = json_object_get(repository->definition, "options");
+    const json_t *options = json_object_get(survey->repository.definition, "options");
     const int64_t retention = strtol(json_text_at(options, "repo1-retention-full"), NULL, 10);
-    const char *ballast = TEXT("%s/.pgregent-ballast", repository->location);
-    const struct backup *oldest = NULL; /* That has to stay. */
-    unsigned n_full = 0, n_sound = 0;
-    /* pgBackRest's rule, but only sound backups count. */
-    for (size_t i = catalog->n_backups; i > 0 && oldest == NULL; i--) {
-        const struct backup *it = &catalog->backups[i - 1];
-        n_full += strcmp(it->type, "full") == 0;
+    const bool counts_days = json_text_is(options, "repo1-retention-full-type", "time");
+    struct cover cover = {0};
+    for (size_t i = survey->catalog.n_backups; i > 0 && cover.oldest == NULL; i--) {
+        const struct backup *it = &survey->catalog.backups[i - 1];
+        cover.n_full += strcmp(it->type, "full") == 0;
         if (strcmp(it->type, "full") == 0 && is_sound(job, it)) {
-            n_sound++;
-            oldest = (json_text_is(options, "repo1-retention-full-type", "time")
-                          ? (clock_wall_ms() - it->finished_ms) / DAY_MS >= retention
-                          : n_sound == retention)
-                         ? it
-                         : NULL;
+            cover.n_sound++;
+            const bool is_enough = counts_days ? (clock_wall_ms() - it->finished_ms) / DAY_MS >= retention
+                                               : cover.n_sound == retention;
+            cover.oldest = is_enough ? it : NULL;
         }
     }
+    return cover;
+}
+
+static bool keeps_all(const struct job *job, const struct survey *survey, struct cover cover)
+{
+    return !may_expire(job, &survey->repository) || (cover.oldest == NULL && cover.n_sound < cover.n_full);
+}
+
+static bool run_expire(struct job *job, const struct survey *survey, struct cover cover,
+                       const char *const *options, struct program *program)
+{
+    struct names arguments = {0};
+    names_add(&arguments, "expire");
+    options_add(&arguments, options);
+    if (cover.n_sound < cover.n_full) {
+        options_add(&arguments, ARGUMENTS("--repo1-retention-full-type=count",
+                                          TEXT("--repo1-retention-full=%u", cover.n_full)));
+    }
+    const int status = pgbackrest_try(job, &survey->repository, (const char *const *)arguments.list, program);
+    names_release(&arguments);
+    return status == 0;
+}
+
+json_t *expire_backups(struct job *job, const struct survey *survey, bool is_before_backup)
+{
+    const char *ballast = TEXT("%s/.pgregent-ballast", survey->repository.location);
+    const struct cover cover = find_cover(job, survey);
     /* Before 2.59, `expire` also deletes an unfinished backup, which the next one would resume. */
-    if (json_is_true(json_object_get(job->arguments, "keeps_all")) || (oldest == NULL && n_sound < n_full) ||
-        (is_before_backup && (oldest == NULL || oldest == catalog->backups)) ||
-        (json_text_is(options, "expire-auto", "n") && json_text_is(job->arguments, "kind", "backup"))) {
+    if (keeps_all(job, survey, cover) ||
+        (is_before_backup && (cover.oldest == NULL || cover.oldest == survey->catalog.backups))) {
         return json_null();
     }
     struct program program = {.is_apart = true, .has_no_deadline = true};
@@ -59,11 +101,7 @@ json_t *expire_backups(struct job *job, const struct survey *survey, bool is_bef
     if (*ballast == '/') { /* `expire` writes before it deletes. */
         (void)unlink(ballast);
     }
-    const bool has_expired =
-        pgbackrest_try(job, repository,
-                       ARGUMENTS("expire", n_sound < n_full ? "--repo1-retention-full-type=count" : NULL,
-                                 TEXT("--repo1-retention-full=%u", n_full)),
-                       &program) == 0;
+    const bool has_expired = run_expire(job, survey, cover, ARGUMENTS(NULL), &program);
     const int fd = *ballast == '/' ? open(ballast, O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
     if (fd >= 0) {
         (void)posix_fallocate(fd, 0, BALLAST_BYTES);
@@ -77,4 +115,44 @@ json_t *expire_backups(struct job *job, const struct survey *survey, bool is_bef
                          .detail = PHRASE("pgBackRest: %s", program.output),
                          .hint =
                              "Remove the cause, or the repository will fill up. The next backup tries again."));
+}
+
+/* --- A forecast */
+
+struct forecast {
+    json_int_t n_backups;
+    uint64_t until_ms;
+};
+
+/* "P00   INFO: [DRY-RUN] repo1: remove expired backup 20270102-011403F" */
+static bool count_backup(struct job *job, void *data, const char *line)
+{
+    struct forecast *forecast = data;
+    (void)job;
+    forecast->n_backups += strstr(line, "remove expired backup ") != NULL;
+    return strstr(line, " INFO: ") != NULL;
+}
+
+static bool is_late(struct job *job, void *data)
+{
+    (void)job;
+    return clock_now_ms() > ((const struct forecast *)data)->until_ms;
+}
+
+json_t *expire_foresee(struct job *job, const struct survey *survey)
+{
+    const struct cover cover = find_cover(job, survey);
+    if (survey->catalog.system_identifier == 0 || keeps_all(job, survey, cover)) {
+        return json_integer(0);
+    }
+    /* The request has more to do, and a backup on this host may hold the usual lock. */
+    struct forecast forecast = {.until_ms = clock_now_ms() + job_remaining_ms(job) / 2};
+    struct program program = {
+        .is_apart = true, .data = &forecast, .on_line = count_backup, .should_stop = is_late};
+    const bool is_known = run_expire(
+        job, survey, cover,
+        ARGUMENTS("--dry-run", "--log-level-console=info",
+                  TEXT("--lock-path=%s/" BACKUP_DIRECTORY "/lock/forecast", job->config->state_dir)),
+        &program);
+    return is_known ? json_integer(forecast.n_backups) : json_null();
 }

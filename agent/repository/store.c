@@ -15,15 +15,18 @@
 #include "agent/worker/program.h"
 #include "base/json_stream.h"
 #include "base/log.h"
+#include "cluster/repository_options.h"
 #include "hooks/agent_call.h"
 
 enum { FETCH_MS = 10000, FIRST_WITH_BUNDLES = 239, PROCESSES_MOST = 16 };
 enum { MESSAGES_SIZE = 8192, QUOTED_MOST = 380, LOGGED_MOST = 1000 };
 
 /* A host whose file begins otherwise gets a new one. */
-#define HEADING                                                                                              \
-    TEXT("# Written by pgregent-agent for %u processors. Change it with \"pgregent backup setup\".\n",       \
-         store_count_processes(NULL))
+#define HEADING                                                                                                \
+    TEXT(                                                                                                      \
+        "# Written by pgregent-agent for %u processors, with only the options that keep a restore complete.\n" \
+        "# Change it with \"pgregent backup setup\".\n",                                                       \
+        store_count_processes(NULL))
 
 #define STORED(config, name, suffix)                                                                         \
     TEXT("%s/" BACKUP_DIRECTORY "/%s%s", (config)->state_dir, (name), (suffix))
@@ -252,6 +255,7 @@ static char *compose_config(struct job *job, const struct repository *repository
     size_t length = 0;
     FILE *out = open_memstream(&text, &length);
     job_require(job, out != NULL, "configure", "pgbackrest");
+    options_keep_safe(options, NULL);
     add_defaults(job, options);
     /* What it has pushed to one repository must not count for the next. Its lock would keep other commands out. */
     suggest(options, "archive-push:spool-path",
@@ -290,6 +294,22 @@ bool store_is_outdated(const struct agent_config *config)
                              strstr(text, TEXT("\npg1-path=%s\n", config->data_dir)) == NULL;
     free(text);
     return is_outdated;
+}
+
+json_t *store_list_left_out(const struct repository *repository)
+{
+    json_t *options = repository_list_options(repository->definition), *left_out = json_array();
+    options_keep_safe(options, left_out);
+    json_decref(options);
+    return left_out;
+}
+
+bool store_uses_unsafe_options(const struct agent_config *config, const struct repository *repository)
+{
+    json_t *left_out = store_list_left_out(repository);
+    const bool has_any = json_array_size(left_out) > 0;
+    json_decref(left_out);
+    return has_any && store_is_outdated(config);
 }
 
 static void write_config(struct job *job, const struct repository *repository, const char *path)
@@ -345,6 +365,7 @@ static void check_options(struct job *job, const struct repository *repository)
                              .hint = "Correct the file of --repo-config. To remove an option that an earlier "
                                      "set-up has stored, pass --repo too."));
         }
+        (void)store_find_warnings(repository->definition, program.output, error);
     }
     json_decref(commands);
 }

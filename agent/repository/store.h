@@ -34,6 +34,11 @@ bool store_is_outdated(const struct agent_config *config);
 /* The one that the job's arguments name. It is fetched from their source if this host lacks it. */
 void store_open_repository(struct job *job, struct repository *ret_repository);
 
+/* The stored options that pgBackRest does not get, as options_note_left_out() has them. */
+json_t *store_list_left_out(const struct repository *repository);
+/* May archive_command's configuration still have those, from an older agent? */
+bool store_uses_unsafe_options(const struct agent_config *config, const struct repository *repository);
+
 /* Gives it to archive_command, and removes the definitions that came before it. */
 void store_use_repository(struct job *job, const struct repository *repository);
 

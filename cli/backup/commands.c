@@ -19,7 +19,8 @@ const struct command backup_commands[] = {
      .more =
          "Run it as root on a database host. Each needs the package pgbackrest. It tests the repository from every\n"
          "host, shows its plan and asks. Then it turns archiving on, restarts the servers one at a time if they need\n"
-         "that, and takes the first backup. Run it again to continue, or to change the options that you name."},
+         "that, and takes the first backup. Run it again to continue, or to change the options that you name.\n"
+         "If the retention would delete backups at once, a script needs --yes."},
     {.name = "backup now",
      .purpose = PURPOSE_BACK_UP,
      .arguments = "[CLUSTER]",

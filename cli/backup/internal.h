@@ -13,14 +13,25 @@ int run_restore(struct cli *cli);
 
 /* --- offer.c */
 
-/* If the options define or change a repository, gives that to this host's agent, and adds its id to @target. */
-int offer_repository(const struct cli *cli, char *target, size_t size);
+/* If the options define or change a repository, gives that to this host's agent. */
+int offer_repository(const struct cli *cli);
+/* Adds its id to @target. */
+void offer_name(char *target, size_t size);
+/* Is its retention the default, or that of another repository? */
+bool offer_presumes_retention(void);
+bool offer_changes_retention(void);
+/* Replaces it by one that lets no full backup expire. */
+int offer_keep_all(void);
 /* Removes it again if it is new, for a command that has come to nothing. */
 void offer_withdraw(void);
 /* Do the options differ from the repository that this host uses? */
 bool offer_is_new(void);
 /* Whether it has another location or stanza than the cluster's present repository. */
 bool offer_is_elsewhere(void);
+/* The options that it does not use, as options_note_left_out() has them. Borrowed. */
+json_t *offer_left_out(void);
+/* A line for each reason, which begins with @before. Only the first call prints. */
+void offer_show_left_out(FILE *out, const char *before);
 
 /* --- setup.c */
 

@@ -200,7 +200,10 @@ static int begin(struct cli *cli, int64_t *ret_id)
         target_add(target, sizeof target, flags[i].name,
                    cli->options[flags[i].option] == NULL ? NULL : "true");
     }
-    int exit_code = offer_repository(cli, target, sizeof target);
+    int exit_code = offer_repository(cli);
+    offer_name(target, sizeof target);
+    offer_show_left_out(cli->output == OUTPUT_TEXT ? stdout : stderr, "Left out of --repo-config:");
+    (void)fflush(stdout);
     exit_code = exit_code == EXIT_DONE && asks_first ? confirm_in_place(cli, target) : exit_code;
     exit_code = exit_code == EXIT_DONE
                     ? ask(cli, &plan, "", "%s%s", target, asks_first ? "&confirmed=true" : "")
@@ -208,6 +211,7 @@ static int begin(struct cli *cli, int64_t *ret_id)
     if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT && !asks_first) {
         show_plan(cli, plan, !is_set(plan, "dry_run"));
     }
+    (void)json_object_set(plan, "left_out", offer_left_out());
     if (exit_code == EXIT_DONE && is_set(plan, "dry_run") && !print_answer(cli, plan)) {
         say("nothing was changed (--dry-run)\n");
     }

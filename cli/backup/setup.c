@@ -7,6 +7,7 @@
 #include "cli/backup/internal.h"
 #include "cli/config.h"
 #include "cli/operation.h"
+#include "cluster/repository_options.h"
 
 #define DURATION(object, name)                                                                               \
     duration_format((uint64_t)number_of(object, name) * 1000, (char[UNITS_TEXT_SIZE]){0}, UNITS_TEXT_SIZE)
@@ -14,7 +15,7 @@
 /* How much of the last commits is lost with all hosts. */
 #define ARCHIVE_TIMEOUT "60s"
 
-enum { SPREAD_MS = 90000 };
+enum { SPREAD_MS = 90000, TARGET_SIZE = 1024 };
 
 /* --- The declared settings */
 
@@ -58,40 +59,85 @@ int declare_archiving(const struct cli *cli, const json_t *backups, bool sets_ti
 
 /* --- setup */
 
-static void show_plan(const struct cli *cli, const json_t *plan)
+/* How many backups the set-up deletes at once; -1: perhaps some. */
+static long long count_expiring(const json_t *plan)
+{
+    const json_t *count = json_object_get(plan, "expiring_backups");
+    if (json_is_integer(count)) {
+        return json_integer_value(count);
+    }
+    return number_of(plan, "backups") > 0 ? -1 : 0;
+}
+
+static bool has_backups(const json_t *plan)
+{
+    return is_set(plan, "has_backups") || number_of(plan, "backups") > 0;
+}
+
+static void show_schedule(const struct cli *cli, FILE *out, const json_t *plan)
 {
     const char *at = text_of(plan, "at");
-    say("Plan for the backups of %s:\n", cli->arguments[0]);
-    say("  - Use the stanza \"%s\" in %s, which every node that is up can reach.", text_of(plan, "stanza"),
-        text_of(plan, "location"));
-    say(number_of(plan, "backups") > 0 ? " Backups in it: %lld.\n" : "\n",
-        (long long)number_of(plan, "backups"));
-    say("  - %s pgBackRest %s.\n",
-        offer_is_new() ? "Give every node these options and keys." : "Keep its options and keys.",
-        is_set(plan, "encrypted") ? "encrypts the files" : "does not encrypt the files");
-    say("  - Archive WAL there%s. %s\n",
-        is_set(plan, "has_archive_timeout") ? "" : ", at least once a minute",
-        is_set(plan, "needs_restart") ? "Restart the servers one at a time, to turn archive_mode on."
-                                      : "No server is restarted.");
     if (number_of(plan, "every_seconds") == 0) {
-        say("  - Take backups only on request.");
+        say_in(out, COLOR_NONE, "  - Take backups only on request.\n");
     } else {
-        say("  - Take a backup every %s, counted from %.5s UTC, and a full one every %s.",
-            DURATION(plan, "every_seconds"), strlen(at) > 11 ? at + 11 : "",
-            DURATION(plan, "full_every_seconds"));
+        say_in(out, COLOR_NONE,
+               "  - Take a backup every %s, counted from %.5s UTC, and a full one every %s.\n",
+               DURATION(plan, "every_seconds"), strlen(at) > 11 ? at + 11 : "",
+               DURATION(plan, "full_every_seconds"));
     }
-    say(" Keep %s, and delete what is older.\n", text_of(plan, "retention"));
     const char *given = cli->options[OPTION_AT];
     if (given != NULL) {
-        say("  - --at %s%s is %.5s UTC. The schedule does not follow daylight saving time.\n", given,
-            given[strspn(given, "0123456789:")] == '\0' ? ", in this host's time zone," : "",
-            strlen(at) > 11 ? at + 11 : "");
+        say_in(out, COLOR_NONE,
+               "  - --at %s is %.5s UTC. The schedule does not follow daylight saving time.\n", given,
+               strlen(at) > 11 ? at + 11 : "");
+    }
+}
+
+static void show_plan(const struct cli *cli, FILE *out, const json_t *plan)
+{
+    const long long n_backups = number_of(plan, "backups");
+    say_in(out, COLOR_NONE, "Plan for the backups of %s:\n", cli->arguments[0]);
+    say_in(out, COLOR_NONE, "  - Use the stanza \"%s\" in %s, which every node that is up can reach.%s\n",
+           text_of(plan, "stanza"), text_of(plan, "location"),
+           n_backups > 0 ? PHRASE(" Backups in it: %lld.", n_backups) : "");
+    say_in(out, COLOR_NONE, "  - %s pgBackRest %s.\n",
+           offer_is_new() ? "Give every node these options and keys." : "Keep its options and keys.",
+           is_set(plan, "encrypted") ? "encrypts the files" : "does not encrypt the files");
+    offer_show_left_out(out, "  - Leave out");
+    say_in(out, COLOR_NONE, "  - Archive WAL there%s. %s\n",
+           is_set(plan, "has_archive_timeout") ? "" : ", at least once a minute",
+           is_set(plan, "needs_restart") ? "Restart the servers one at a time, to turn archive_mode on."
+                                         : "No server is restarted.");
+    show_schedule(cli, out, plan);
+    if (strcmp(text_of(plan, "retention"), PHRASE("%d days", KEEP_ALL_DAYS)) == 0) {
+        say_in(out, COLOR_NONE,
+               "  - Keep every full backup and all WAL, until you choose a retention with --keep.\n");
+    } else {
+        say_in(out, COLOR_NONE, "  - Keep %s, and delete what is older.%s\n", text_of(plan, "retention"),
+               count_expiring(plan) > 0 ? PHRASE(" Backups that go now: %lld.", count_expiring(plan)) : "");
     }
     if (number_of(plan, "prove_every_seconds") > 0) {
-        say("  - Test a restore every %s on a standby's host, which needs room for a second copy of the data.\n",
+        say_in(
+            out, COLOR_NONE,
+            "  - Test a restore every %s on a standby's host, which needs room for a second copy of the data.\n",
             DURATION(plan, "prove_every_seconds"));
     }
-    (void)fflush(stdout);
+    (void)fflush(out);
+}
+
+/* Those of @answer that @earlier lacks. */
+static void show_warnings(const json_t *answer, const json_t *earlier)
+{
+    JSON_EACH (warning, json_object_get(answer, "warnings")) {
+        bool is_new = json_is_string(warning);
+        JSON_EACH (known, json_object_get(earlier, "warnings")) {
+            is_new &= !json_equal(known, warning);
+        }
+        if (is_new) {
+            say_problem(stderr, "warning",
+                        PROBLEM(.message = PHRASE("pgBackRest: %s", json_string_value(warning))));
+        }
+    }
 }
 
 static int look_at_nodes(struct following *following, json_t *cluster)
@@ -154,33 +200,77 @@ static int carry_out(struct cli *cli, const json_t *plan)
     return exit_code;
 }
 
+static int send_order(struct cli *cli, const char *schedule, bool is_dry_run, json_t **answer)
+{
+    char target[TARGET_SIZE];
+    (void)text_format(target, sizeof target, "/v1/clusters/%s/backups/setup%s", cli->arguments[0], schedule);
+    offer_name(target, sizeof target);
+    target_add(target, sizeof target, "dry_run", is_dry_run ? "true" : NULL);
+    json_decref(*answer);
+    *answer = NULL;
+    return ask(cli, answer, "", "%s", target);
+}
+
+/* No backup expires under a retention that nobody has chosen for its repository. The default stays in force only for the
+ * backups that the cluster has taken under it, or for as long as it deletes none. */
+static bool would_presume(const json_t *plan)
+{
+    return offer_presumes_retention() && has_backups(plan) &&
+           (offer_is_elsewhere() || (is_set(plan, "is_new") && count_expiring(plan) != 0));
+}
+
+static int make_plan(struct cli *cli, const char *schedule, json_t **ret_plan)
+{
+    int exit_code = offer_repository(cli);
+    exit_code = exit_code == EXIT_DONE ? send_order(cli, schedule, true, ret_plan) : exit_code;
+    if (exit_code == EXIT_DONE && would_presume(*ret_plan)) {
+        exit_code = offer_keep_all();
+        exit_code = exit_code == EXIT_DONE ? send_order(cli, schedule, true, ret_plan) : exit_code;
+    }
+    (void)json_array_extend(offer_left_out(), json_object_get(*ret_plan, "left_out"));
+    (void)json_object_set(*ret_plan, "left_out", offer_left_out());
+    (void)json_object_set_new(*ret_plan, "changes_repository", json_boolean(offer_is_new()));
+    if (exit_code == EXIT_DONE && (cli->output == OUTPUT_TEXT || is_interactive(cli))) {
+        show_plan(cli, cli->output == OUTPUT_TEXT ? stdout : stderr, *ret_plan);
+    }
+    offer_show_left_out(stderr, "Left out of --repo-config:");
+    show_warnings(*ret_plan, NULL);
+    return exit_code;
+}
+
+/* What the retention in force deletes anyway needs no consent. */
+static int confirm_plan(const struct cli *cli, const json_t *plan)
+{
+    const long long n = count_expiring(plan);
+    if (n != 0 && (is_set(plan, "is_new") || offer_changes_retention())) {
+        return confirm_loss(cli, "This retention %s of the backups in %s, with their WAL.",
+                            n > 0 ? PHRASE("deletes %lld", n) : "may delete some", text_of(plan, "location"));
+    }
+    return is_interactive(cli) ? ask_to_continue() : EXIT_DONE;
+}
+
 int run_backup_setup(struct cli *cli)
 {
-    char target[1024], trial[sizeof target];
-    json_t *plan = NULL;
-    (void)text_format(target, sizeof target, "/v1/clusters/%s/backups/setup", cli->arguments[0]);
-    int exit_code = add_schedule(cli, target, sizeof target);
-    exit_code = exit_code == EXIT_DONE ? offer_repository(cli, target, sizeof target) : exit_code;
-    (void)memcpy(trial, target, sizeof trial);
-    target_add(trial, sizeof trial, "dry_run", "true");
-    const bool is_dry_run = cli->options[OPTION_DRY_RUN] != NULL, tries = is_dry_run || is_interactive(cli);
-    exit_code = exit_code == EXIT_DONE ? ask(cli, &plan, "", "%s", tries ? trial : target) : exit_code;
-    if (exit_code == EXIT_DONE && cli->output == OUTPUT_TEXT) {
-        show_plan(cli, plan);
-    }
-    (void)json_object_set_new(plan, "changes_repository", json_boolean(offer_is_new()));
-    if (exit_code == EXIT_DONE && is_dry_run && !print_answer(cli, plan)) {
-        say("nothing was changed (--dry-run)\n");
-    }
-    if (exit_code == EXIT_DONE && tries && !is_dry_run && (exit_code = ask_to_continue()) == EXIT_DONE) {
+    char schedule[TARGET_SIZE] = "";
+    json_t *plan = NULL, *answer = NULL;
+    int exit_code = add_schedule(cli, schedule, sizeof schedule);
+    exit_code = exit_code == EXIT_DONE ? make_plan(cli, schedule, &plan) : exit_code;
+    if (exit_code != EXIT_DONE || cli->options[OPTION_DRY_RUN] != NULL) {
+        if (exit_code == EXIT_DONE && !print_answer(cli, plan)) {
+            say("nothing was changed (--dry-run)\n");
+        }
+        offer_withdraw();
         json_decref(plan);
-        plan = NULL;
-        exit_code = ask(cli, &plan, "", "%s", target);
+        return exit_code;
     }
-    if (exit_code == EXIT_REFUSED || is_dry_run) {
+    exit_code = confirm_plan(cli, plan);
+    exit_code = exit_code == EXIT_DONE ? send_order(cli, schedule, false, &answer) : exit_code;
+    show_warnings(answer, plan);
+    if (exit_code == EXIT_REFUSED) {
         offer_withdraw();
     }
-    exit_code = exit_code == EXIT_DONE && !is_dry_run ? carry_out(cli, plan) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? carry_out(cli, answer) : exit_code;
+    json_decref(answer);
     json_decref(plan);
     return exit_code;
 }

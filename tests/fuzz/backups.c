@@ -8,6 +8,8 @@
 #include "base/json_stream.h"
 #include "base/text.h"
 #include "cluster/repository.h"
+#include "cluster/repository_file.h"
+#include "cluster/repository_options.h"
 #include "cluster/promotion.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -43,7 +45,7 @@ void fuzz_repository(const uint8_t *bytes, size_t length)
     char id[REPOSITORY_ID_SIZE], command[PHRASE_SIZE];
     json_t *options = json_object(), *definition = NULL;
     struct error err;
-    struct repository_remarks remarks;
+    struct repository_remarks remarks = {.left_out = json_array()};
     if (repository_read_options(file, stanza, options, &remarks, &err) == ERR_OK) {
         definition =
             repository_define(*location != '\0' ? location : NULL, stanza, json_incref(options), &err);
@@ -51,7 +53,12 @@ void fuzz_repository(const uint8_t *bytes, size_t length)
     if (definition != NULL) {
         const char *secret = json_text_at(options, "repo1-s3-key-secret");
         check_lines(definition);
-        (void)repository_has_odd_passphrase(options);
+        (void)repository_find_odd_passphrase(options);
+        json_t *all = repository_list_options(definition), *unsafe = json_array();
+        options_keep_safe(all, unsafe);
+        assert(json_array_size(unsafe) == 0);
+        json_decref(unsafe);
+        json_decref(all);
         assert(repository_is_id(repository_id(definition, id)));
         assert(repository_owns_command("/state", repository_archive_command("/state", stanza, command)));
         repository_hide_secrets(definition, file);
@@ -59,6 +66,7 @@ void fuzz_repository(const uint8_t *bytes, size_t length)
     }
     json_decref(definition);
     json_decref(options);
+    json_decref(remarks.left_out);
     free(text);
 }
 

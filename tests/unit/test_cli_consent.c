@@ -47,6 +47,11 @@ static void hold_standby(struct world *world)
         .node = "pg2", .event = HOOK_REJOIN, .epoch = record->epoch, .exit_code = AGENT_HELD, .final = true};
 }
 
+static void fill_repository(struct world *world)
+{
+    world->text = "{\"backups\": 3, \"is_new\": true, \"expiring_backups\": 2}";
+}
+
 /* Each command of --help needs a row, and so does each option that changes the stakes. */
 static const struct row {
     const char *command, *arguments;
@@ -112,6 +117,7 @@ static const struct row {
     {"apply", "-f main.yaml", LOSES, hold_standby},
     {"forget", "", LOSES, NULL},
     {"forget", "--release", LOSES, NULL},
+    {"backup setup", "", LOSES, fill_repository},
     {"restore", "--confirm", LOSES, NULL},
     {"restore", "--to latest --in-place", LOSES, NULL},
     {"restore", "--release", LOSES, NULL},
@@ -130,9 +136,8 @@ static const struct row {
 
 static void report_backups(struct reconciler_report *report)
 {
-    (void)json_object_update_new(report->members,
-                                 json_pack("{s:{}, s:{s:i, s:s, s:s}}", "backups", "restore", "id", 1, "state",
-                                           "ready", "target", "latest"));
+    (void)json_object_update_new(report->members, json_pack("{s:{}, s:{s:i, s:s, s:s}}", "backups", "restore",
+                                                            "id", 1, "state", "ready", "target", "latest"));
 }
 
 static void open_world(struct world *world)
@@ -148,8 +153,8 @@ static void open_world(struct world *world)
 
 static void expect_outcome(struct world *world, const struct row *row, const char *how, bool goes_on)
 {
-    const bool is_stopped = strstr(run.err.text, "not confirmed") != NULL ||
-                            strstr(run.out.text, "not confirmed") != NULL;
+    const bool is_stopped =
+        strstr(run.err.text, "not confirmed") != NULL || strstr(run.out.text, "not confirmed") != NULL;
     const bool is_right = goes_on ? !is_stopped && (row->stakes < ASKS || world->n_changes > 0)
                                   : is_stopped && run.exit_code == EXIT_REFUSED && world->n_changes == 0;
     if (!is_right) {
@@ -194,7 +199,8 @@ static void test_each_command_acts_as_its_stakes_demand(void **state)
     world->core.record.settings = world->request.spec.settings; /* `node remove` needs valid ones. */
     world->n_changes = 0;
     *healthy = world->core;
-    EACH_ROW (row) {
+    EACH_ROW(row)
+    {
         world->core = *healthy;
         open_world(world);
         if (row->prepare != NULL) {
@@ -215,7 +221,8 @@ static void test_each_command_has_its_stakes(void **state)
     *strstr(run.out.text, "\nRun \"") = '\0';
     for (char *line = strtok(run.out.text, "\n"); line != NULL; line = strtok(NULL, "\n")) {
         bool is_listed = !starts_with(line, "  ");
-        EACH_ROW (row) {
+        EACH_ROW(row)
+        {
             is_listed |= starts_with(line, PHRASE("  %s  ", row->command));
         }
         if (!is_listed) {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json_each.h"
 #include "base/names.h"
 #include "controller/reconcilers/backups/internal.h"
 
@@ -57,6 +58,24 @@ static bool is_upgrade(const struct backups *backups, const struct core *core)
     return identifier != 0 && identifier != core->record.system_identifier;
 }
 
+/* Keeps what pgBackRest has warned of in the last answer, unless another node has said the same. */
+static void note_warning(struct backups *backups)
+{
+    json_t *warning = json_object_get(backups->order.job.result, "warning");
+    if (json_object_get(backups->found, "warnings") == NULL) {
+        (void)json_object_set_new(backups->found, "warnings", json_array());
+    }
+    json_t *warnings = json_object_get(backups->found, "warnings");
+    JSON_EACH (known, warnings) {
+        if (json_equal(known, warning)) {
+            return;
+        }
+    }
+    if (json_is_string(warning)) {
+        (void)json_array_append(warnings, warning);
+    }
+}
+
 static bool judge_test(struct backups *backups, const struct core *core)
 {
     json_t *result = backups->order.job.result;
@@ -64,6 +83,7 @@ static bool judge_test(struct backups *backups, const struct core *core)
     const char *name = backups_node_name(core, backups->asked);
     const bool is_forced = json_flag_at(backups->words, "force");
     backups->found = backups->found != NULL ? backups->found : json_incref(result);
+    note_warning(backups);
     if (json_flag_at(result, "needs_restart")) {
         (void)json_object_set_new(backups->found, "needs_restart", json_true());
     }
@@ -137,6 +157,10 @@ static json_t *compose(struct backups *backups, const struct core *core)
                   json_object_get(next, "catalog") == NULL || is_upgrade(backups, core),
                   "has_archive_timeout", json_flag_at(backups->found, "has_timeout"), "dry_run",
                   json_flag_at(backups->words, "dry_run")));
+    for (const char *const *key = ARGUMENTS("has_backups", "expiring_backups", "left_out", "warnings");
+         *key != NULL; key++) {
+        (void)json_object_set(backups->order.answer, *key, json_object_get(backups->found, *key));
+    }
     return next;
 }
 
@@ -157,9 +181,10 @@ void order_setup(struct backups *backups, const struct core *core)
                             : json_flag_at(backups->found, "is_full") ? "none"
                             : backups->left == 0                      ? "take"
                                                                       : "expect";
+        const bool foresees = runner->stage == CHECK && json_flag_at(backups->words, "dry_run");
         runner->stage = TESTED;
         backups_call(backups, runner, backups->asked, backups->words, "test",
-                     json_pack("{s:s}", "token", token), CALL_MS);
+                     json_pack("{s:s, s:b}", "token", token, "foresees", foresees), CALL_MS);
     } else if (json_flag_at(backups->words, "dry_run")) {
         json_decref(compose(backups, core));
         runner_answer(runner);
@@ -170,6 +195,7 @@ void order_setup(struct backups *backups, const struct core *core)
                      json_pack("{s:b}", "upgrades", is_upgrade(backups, core)), CALL_MS);
     } else {
         runner->stage = STORED;
+        note_warning(backups);
         job_save(&runner->job, BACKUPS_MEMO, compose(backups, core));
     }
 }

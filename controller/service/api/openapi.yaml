@@ -1645,6 +1645,22 @@ components:
         full_every_seconds: {type: integer}
         prove_every_seconds: *interval
         backups: {type: integer, description: How many the stanza already has.}
+        has_backups: {type: boolean, description: "It has any, also from before a major upgrade."}
+        expiring_backups:
+          type: integer
+          nullable: true
+          description: "Only in a dry run: how many of them the retention deletes now. Null if that is unknown."
+        left_out:
+          type: array
+          description: The stored options that pgBackRest does not get.
+          items:
+            type: object
+            required: [option, line, reason]
+            properties:
+              option: {type: string}
+              line: {type: integer, nullable: true, description: Only the command line knows it.}
+              reason: {type: string}
+        warnings: {type: array, items: {type: string}, description: What pgBackRest has warned of.}
         is_new: {type: boolean, description: "The cluster has not used this stanza yet, or has had a major upgrade."}
         has_archive_timeout: {type: boolean, description: The first node that was tested has one.}
         needs_restart: {type: boolean, description: A node has archive_mode off.}

@@ -8,10 +8,14 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "base/file.h"
+#include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/names.h"
 #include "base/text.h"
 #include "cluster/repository.h"
+#include "cluster/repository_file.h"
+#include "cluster/repository_options.h"
 
 #define SECRET  "hunter2hunter2"
 #define S3_KEYS "repo1-s3-region=eu-west-1\nrepo1-s3-key=AKIAEXAMPLE\nrepo1-s3-key-secret=" SECRET "\n"
@@ -20,6 +24,25 @@ static struct error err;
 static struct repository_remarks remarks;
 static json_t *definition;
 
+static int read_options(const char *file, const char *stanza, json_t *options)
+{
+    json_decref(remarks.left_out);
+    remarks.left_out = json_array();
+    return repository_read_options(file, stanza, options, &remarks, &err);
+}
+
+/* @expected is like "2 delta, 3 link-all", with the numbers of the lines. */
+static void expect_left_out(const char *expected)
+{
+    char text[PHRASE_SIZE] = "";
+    JSON_EACH (it, remarks.left_out) {
+        text_join(text, sizeof text, ", ",
+                  PHRASE("%d %s", (int)json_count_at(it, "line"), json_text_at(it, "option")));
+        assert_string_not_equal(json_text_at(it, "reason"), "");
+    }
+    assert_string_equal(text, expected);
+}
+
 /* Returns the options of the definition, or NULL. */
 static const json_t *define_stanza(const char *location, const char *stanza, const char *file)
 {
@@ -27,7 +50,7 @@ static const json_t *define_stanza(const char *location, const char *stanza, con
     json_decref(definition);
     definition = NULL;
     err = (struct error){0};
-    if (repository_read_options(file, stanza, options, &remarks, &err) == ERR_OK) {
+    if (read_options(file, stanza, options) == ERR_OK) {
         definition = repository_define(location, stanza, options, &err);
     } else {
         json_decref(options);
@@ -58,7 +81,7 @@ static void expect_read(const char *file, const char *expected)
     char lines[PHRASE_SIZE] = "";
     const char *name;
     json_t *options = json_object(), *value;
-    assert_int_equal(repository_read_options(file, "main", options, &remarks, &err), ERR_OK);
+    assert_int_equal(read_options(file, "main", options), ERR_OK);
     json_object_foreach(options, name, value)
     {
         (void)snprintf(lines + strlen(lines), sizeof lines - strlen(lines), "%s=%s\n", name,
@@ -71,6 +94,8 @@ static void expect_read(const char *file, const char *expected)
 static int tear_down(void **state)
 {
     (void)state;
+    json_decref(remarks.left_out);
+    remarks.left_out = NULL;
     json_decref(definition);
     definition = NULL;
     return 0;
@@ -80,9 +105,12 @@ static void test_a_file_from_any_editor(void **state)
 {
     (void)state;
     expect_read("", "");
-    expect_read("\xEF\xBB\xBF[global]\r\n# a=b\r\n\r\n\t process-max = 4 \r\nbuffer-size=1MiB",
+    expect_read("[global]\r\n# a=b\r\n\r\n\t process-max = 4 \r\nbuffer-size=1MiB",
                 "process-max=4\nbuffer-size=1MiB\n");
-    expect_read("\xEF\xBB\xBFprocess-max=4\n", "process-max=4\n");
+    expect_read("[global]\r# all\rprocess-max=4\r\rdelta=y\r", "process-max=4\n");
+    expect_left_out("5 delta");
+    expect_read("# f" FILE_BAD_BYTE "r alle\n\u00A0process-max\u00A0=\u00A04\u200B\n\u00A0\n",
+                "process-max=4\n");
     expect_read("repo1-cipher-pass=a=b #c [d]==\n", "repo1-cipher-pass=a=b #c [d]==\n");
 }
 
@@ -97,27 +125,33 @@ static void test_ordinary_spellings(void **state)
         {"repo1-s3-uri-style=\"Path\"", "repo1-s3-uri-style=path\n"},
         {"start-fast=Yes\nrepo1-storage-verify-tls=false\nresume=N",
          "start-fast=y\nrepo1-storage-verify-tls=n\nresume=n\n"},
-        {"repo1-s3-bucket=Yes\narchive-mode=off", "repo1-s3-bucket=Yes\narchive-mode=off\n"},
+        {"repo1-s3-bucket=Yes", "repo1-s3-bucket=Yes\n"},
+        {"repo1-s3-key=\u201CAKIA\u201D\nrepo1-s3-key-secret=\u2018a#b\u2019 # new",
+         "repo1-s3-key=AKIA\nrepo1-s3-key-secret=a#b\n"},
+        {"retention-full=90", "repo1-retention-full=90\n"},
         {"process-max=2\nprocess-max=2", "process-max=2\n"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         expect_read(cases[i][0], cases[i][1]);
         assert_string_equal(remarks.doubt, "");
-        assert_string_equal(remarks.left_out, "");
+        expect_left_out("");
     }
 }
 
 static void test_a_passphrase_is_taken_as_it_stands(void **state)
 {
     (void)state;
-    for (const char *const *odd = ARGUMENTS("\"a b\"", "'a'", "a # b", "\"a\" ; b"); *odd != NULL; odd++) {
+    for (const char *const *odd = ARGUMENTS("\"a b\"", "'a'", "a # b", "\"a\" ; b", "\u201Ca\u201D",
+                                            "a\u00A0", "${SECRET}", "gr\uFFFD\uFFFDe");
+         *odd != NULL; odd++) {
         const json_t *options = define("/repo", PHRASE("repo1-cipher-pass=%s\n", *odd));
         assert_string_equal(json_text_at(options, "repo1-cipher-pass"), *odd);
-        assert_true(repository_has_odd_passphrase(options));
+        assert_non_null(repository_find_odd_passphrase(options));
+        assert_string_equal(remarks.doubt, "");
     }
-    assert_false(repository_has_odd_passphrase(define("/repo", "repo1-cipher-pass=\"A#b\"c d;\n")));
-    assert_false(repository_has_odd_passphrase(define("/repo", "")));
+    assert_null(repository_find_odd_passphrase(define("/repo", "repo1-cipher-pass=\"A#b\"c d;\n")));
+    assert_null(repository_find_odd_passphrase(define("/repo", "")));
 }
 
 static void test_a_file_that_contradicts_itself_is_doubted(void **state)
@@ -125,10 +159,11 @@ static void test_a_file_that_contradicts_itself_is_doubted(void **state)
     (void)state;
     expect_read("repo1-cipher-pass=" SECRET "\n\nrepo1-cipher-pass=two", "repo1-cipher-pass=two\n");
     assert_string_equal(remarks.doubt, "line 3: repo1-cipher-pass is set a second time, to another value");
-    expect_read("[Main]\nrepo1-cipher-pass=" SECRET, "");
+    expect_read("[shop]\npg1-path=/data\nrepo1-cipher-pass=" SECRET, "");
     assert_string_equal(remarks.doubt,
-                        "line 2: repo1-cipher-pass is only in the section of another stanza than \"main\"");
-    expect_read("[other]\nrepo1-cipher-pass=one\n[main]\nrepo1-cipher-pass=two", "repo1-cipher-pass=two\n");
+                        "line 3: repo1-cipher-pass is only in the section of another stanza than \"main\"");
+    expect_read("[other]\nrepo1-cipher-pass=one\npg1-path=/data\n[main]\nrepo1-cipher-pass=two",
+                "repo1-cipher-pass=two\n");
     assert_string_equal(remarks.doubt, "");
     (void)define("/repo", "repo1-cipher-type=none\nrepo1-cipher-pass=" SECRET);
     assert_non_null(strstr(remarks.doubt, "repo1-cipher-type=none"));
@@ -137,24 +172,26 @@ static void test_a_file_that_contradicts_itself_is_doubted(void **state)
 static void test_sections_rank_as_in_pgbackrest(void **state)
 {
     (void)state;
-    expect_read(
-        "[main:backup]\nb=4\n[global]\na=1\nb=1\n[other]\na=3\nno option\n[global:archive-push]\nb=3\nc=3\n"
-        "[main2]\nd=3\n[main]\nb=2\n",
-        "a=1\nb=2\narchive-push:c=3\nbackup:b=4\n");
-    assert_string_equal(remarks.left_out, "[other], [main2]");
+    expect_read("[main:backup]\nprocess-max=4\n[global]\npriority=1\nprocess-max=1\n[other]\npriority=3\n"
+                "no option\n[global:archive-push]\nprocess-max=3\nio-timeout=3\n[main2]\ndb-timeout=3\n"
+                "[main]\nprocess-max=2\n",
+                "priority=1\nprocess-max=2\narchive-push:io-timeout=3\nbackup:process-max=4\n");
+    expect_left_out("7 priority, 8 text, 13 db-timeout");
+    assert_string_equal(remarks.doubt, "");
     expect_read("[global:backup]\nrepo1-retention-full=2\n", "repo1-retention-full=2\n");
     expect_refusal("/repo", "[global:backup]\nrepo1-cipher-pass=" SECRET,
                    "repo1-cipher-pass must be the same");
     expect_refusal("/repo", "[global:backup]\ncmd=x", "backup:cmd is not supported");
-    expect_refusal("/repo", "a=1\n[global\n", "line 2:");
+    expect_refusal("/repo", "resume=n\n[global\n", "line 2:");
 }
 
 static void test_what_an_older_agent_would_refuse_is_kept_apart(void **state)
 {
-    json_t *more = json_pack("{s:s, s:s}", "exclude", "a\nb", "archive-push:process-max", "3");
-    const json_t *options = define("/repo", "exclude=a\nexclude=b\n[global:archive-push]\nprocess-max=3\n");
+    json_t *more = json_pack("{s:s, s:s}", "exclude", "log\npg_log", "archive-push:process-max", "3");
+    const json_t *options =
+        define("/repo", "exclude=log\nexclude=pg_log\n[global:archive-push]\nprocess-max=3\n");
     (void)state;
-    assert_string_equal(json_text_at(options, "exclude"), "b");
+    assert_string_equal(json_text_at(options, "exclude"), "pg_log");
     assert_null(json_object_get(options, "archive-push:process-max"));
     assert_true(json_equal(json_object_get(definition, "more"), more));
     json_decref(more);
@@ -173,15 +210,109 @@ static void test_options_of_one_host_are_left_out(void **state)
         "pg1-path=/data\npg2-host=db2\nlog-level-file=debug\nlock-path=/tmp\nspool-path=/tmp\ndelta=y\n"
         "backup-standby=y\nrecovery-option=a=b\ntls-server-port=1\nlink-all=y\nprocess-max=4\n",
         "process-max=4\n");
-    assert_string_equal(remarks.left_out, "pg1-path, pg2-host, log-level-file, lock-path, spool-path, delta, "
-                                          "backup-standby, recovery-option, tls-server-port, link-all");
+    expect_left_out("1 pg1-path, 2 pg2-host, 3 log-level-file, 4 lock-path, 5 spool-path, 6 delta, "
+                    "7 backup-standby, 8 recovery-option, 9 tls-server-port, 10 link-all");
+}
+
+static void test_a_section_that_was_meant_for_this_cluster_is_doubted(void **state)
+{
+    static const char *const cases[][2] = {
+        {"[default]\nrepo1-s3-key=new", "line 2: repo1-s3-key is under [default]"},
+        {"[main]\nrepo1-s3-key=old\n[s3]\nrepo1-s3-key=new", "line 4: repo1-s3-key is under [s3]"},
+        {"[globals]\nrepo1-retention-full=90", "line 2: repo1-retention-full is under [globals]"},
+        {"[Main]\npg1-path=/data\nrepo1-retention-full=90", "line 3: the stanza is \"main\", so [Main]"},
+        {"repo1-path=/gr" FILE_BAD_BYTE "n", "line 1: repo1-path has bytes that are not UTF-8"},
+        {"[shop:backup]\nresume=n\n[shop]\npg1-path=/data\nrepo1-s3-key=its", ""},
+        {"[main]\n[Main]\npg1-path=/data", ""},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        (void)define("/repo", cases[i][0]);
+        assert_string_equal(*cases[i][1] == '\0' ? remarks.doubt
+                                                 : PHRASE("%.*s", (int)strlen(cases[i][1]), remarks.doubt),
+                            cases[i][1]);
+    }
+}
+
+static void test_nothing_that_thins_a_backup_or_a_restore_is_passed_on(void **state)
+{
+    (void)state;
+    for (const char *const *line = ARGUMENTS(
+             "db-exclude=reports", "db-include=app", "exclude=base/16384", "exclude=pg_tblspc/", "exclude=.",
+             "archive-push-queue-max=1GiB", "archive-queue-max=1GiB", "archive-check=no", "archive-mode=off",
+             "archive-header-check=n", "archive-missing-retry=n", "checksum-page=n", "page-header-check=n",
+             "checksum-page-error=n", "repo1-retention-archive=1", "repo1-retention-archive-type=incr",
+             "repo-target-time=2027-01-01 00:00:00+00", "link-map=pg_wal=/wal", "tablespace-map-all=/x",
+             "online=n", "target-action=promote", "set=latest", "type=immediate", "force=y", "dry-run=y",
+             "db1-path=/data");
+         *line != NULL; line++) {
+        for (const char *const *section = ARGUMENTS("global", "global:restore", "main", "main:backup");
+             *section != NULL; section++) {
+            expect_read(PHRASE("[%s]\n%s\n", *section, *line), "");
+            expect_left_out(PHRASE("2 %.*s", (int)strcspn(*line, "="), *line));
+        }
+    }
+    expect_read("archive-check=y\nchecksum-page=on\nexclude=base\nexclude=lost+found/\narchive-copy=y",
+                "archive-check=y\nchecksum-page=y\nexclude=lost+found/\narchive-copy=y\n");
+    expect_left_out("3 exclude");
+    expect_refusal("/repo", "\ntable-exclude=" SECRET,
+                   "line 2: pgregent does not know the option table-exclude");
+}
+
+static void test_a_stored_definition_keeps_its_id_and_loses_its_unsafe_options(void **state)
+{
+    char before[REPOSITORY_ID_SIZE], after[REPOSITORY_ID_SIZE];
+    (void)state;
+    definition = json_pack("{s:s, s:{s:s, s:s, s:s, s:s}, s:{s:s, s:s}}", "stanza", "main", "options",
+                           "repo1-path", "/repo", "db-exclude", "reports", "exclude", "log", "future", "y",
+                           "more", "exclude", "base/5\nlog", "restore:db-include", "app");
+    (void)repository_id(definition, before);
+    assert_int_equal(repository_check(definition, &err), ERR_OK);
+    json_t *options = repository_list_options(definition),
+           *expected = json_pack("{s:s, s:s}", "repo1-path", "/repo", "exclude", "log");
+    remarks.left_out = json_array();
+    options_keep_safe(options, remarks.left_out);
+    assert_true(json_equal(options, expected));
+    expect_left_out("0 db-exclude, 0 exclude, 0 future, 0 db-include");
+    assert_string_equal(repository_id(definition, after), before);
+    json_decref(options);
+    json_decref(expected);
+}
+
+static void test_variables_get_around_no_rule(void **state)
+{
+    const char *const *unsafe =
+        ARGUMENTS("PGBACKREST_DB_EXCLUDE", "PGBACKREST_ARCHIVE_CHECK", "PGBACKREST_REPO1_RETENTION_FULL",
+                  "PGBACKREST_CONFIG_INCLUDE_PATH", "PGBACKREST_DRY_RUN");
+    (void)state;
+    for (const char *const *name = unsafe; *name != NULL; name++) {
+        assert_int_equal(setenv(*name, "n", 1), 0);
+    }
+    assert_int_equal(setenv("PGBACKREST_REPO1_CIPHER_PASS", SECRET, 1), 0);
+    options_clean_environment();
+    for (const char *const *name = unsafe; *name != NULL; name++) {
+        assert_null(getenv(*name));
+    }
+    assert_non_null(getenv("PGBACKREST_REPO1_CIPHER_PASS"));
+}
+
+static void test_only_a_chosen_retention_lets_backups_expire(void **state)
+{
+    (void)state;
+    assert_true(options_have_retention(define("/repo", "repo1-retention-full=2")));
+    assert_false(options_have_retention(define("/repo", "repo1-retention-full=36500")));
+    assert_true(
+        options_have_retention(define("/repo", "repo1-retention-full=36500\nrepo1-retention-diff=2")));
+    /* It would turn two full backups, of the present definition, into two days. */
+    expect_read("repo1-retention-full-type=time", "");
+    expect_left_out("1 repo1-retention-full-type");
 }
 
 static void test_a_bad_line_is_named_by_its_number_alone(void **state)
 {
-    char file[5000] = "a=1\nrepo1-cipher-pass=" SECRET;
+    char file[5000] = "resume=n\nrepo1-cipher-pass=" SECRET;
     (void)state;
-    expect_refusal("/repo", "a=1\r\n\r\n" SECRET "\r\n", "line 3:");
+    expect_refusal("/repo", "resume=n\r\n\r\n" SECRET "\r\n", "line 3:");
     expect_refusal("/repo", "repo1-s3-key-secret: " SECRET "==\n", "line 1:");
     expect_refusal("/repo", "Ab" SECRET "==\n", "line 1:");
     expect_refusal("/repo", "=" SECRET "\n", "line 1:");
@@ -202,7 +333,7 @@ static void test_programs_and_further_repositories_are_refused(void **state)
     }
     expect_refusal(NULL, "repo1-host=backup\n", "option repo1-host is not supported");
     expect_refusal("/repo", "repo1-cipher-pass=\n", "repo1-cipher-pass needs a value");
-    expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\rcmd=x\n", "on one line");
+    expect_refusal("/repo", "repo1-cipher-pass=" SECRET "\bcmd=x\n", "on one line");
     expect_refusal("/repo\ncmd=x", "", "on one line");
 }
 
@@ -288,7 +419,7 @@ static void test_a_definition_is_checked_again(void **state)
 {
     (void)state;
     for (const char *const *options =
-             ARGUMENTS("{\"pg1-path\": \"/x\"}", "{\"a\": 1}", "{\"a\": \"b\\nc=d\"}", "{\"[a]\": \"b\"}");
+             ARGUMENTS("{\"cmd\": \"/x\"}", "{\"a\": 1}", "{\"a\": \"b\\nc=d\"}", "{\"[a]\": \"b\"}");
          *options != NULL; options++) {
         json_t *other = json_loads(PHRASE("{\"stanza\": \"main\", \"options\": %s}", *options), 0, NULL);
         assert_int_equal(repository_check(other, &err), ERR_INVALID);
@@ -302,11 +433,11 @@ static void test_the_id_depends_on_the_values_and_not_on_their_order(void **stat
 {
     char first[REPOSITORY_ID_SIZE], id[REPOSITORY_ID_SIZE];
     (void)state;
-    (void)define("/repo", "a=1\nrepo1-cipher-pass=one\n");
+    (void)define("/repo", "resume=n\nrepo1-cipher-pass=one\n");
     assert_true(repository_is_id(repository_id(definition, first)));
-    (void)define("/repo", "repo1-cipher-pass=one\na=1\n");
+    (void)define("/repo", "repo1-cipher-pass=one\nresume=n\n");
     assert_string_equal(repository_id(definition, id), first);
-    (void)define("/repo", "repo1-cipher-pass=two\na=1\n");
+    (void)define("/repo", "repo1-cipher-pass=two\nresume=n\n");
     assert_string_not_equal(repository_id(definition, id), first);
 
     assert_false(repository_is_id(first + 1));
@@ -355,6 +486,11 @@ int main(void)
         TEST(test_what_an_older_agent_would_refuse_is_kept_apart),
         TEST(test_the_stanza_overrides_the_global_section_in_any_order),
         TEST(test_options_of_one_host_are_left_out),
+        TEST(test_a_section_that_was_meant_for_this_cluster_is_doubted),
+        TEST(test_nothing_that_thins_a_backup_or_a_restore_is_passed_on),
+        TEST(test_a_stored_definition_keeps_its_id_and_loses_its_unsafe_options),
+        TEST(test_variables_get_around_no_rule),
+        TEST(test_only_a_chosen_retention_lets_backups_expire),
         TEST(test_a_bad_line_is_named_by_its_number_alone),
         TEST(test_programs_and_further_repositories_are_refused),
         TEST(test_a_path_and_the_defaults),
