@@ -29,6 +29,7 @@
 #include "agent/supervisor/supervisor.h"
 #include "agent/wal/slot_files.h"
 #include "base/certificate_check.h"
+#include "cluster/repository_options.h"
 #include "vip/message.h"
 
 enum { EXIT_BAD_CONFIGURATION = 2, RECOVER_TIMEOUT_MS = 60000 };
@@ -273,6 +274,7 @@ int main(int argc, char **argv)
     if (argc == 6 && strcmp(argv[1], "--read-archive") == 0) {
         return wal_reader_main(argv + 2);
     }
+    options_clean_environment();
     for (int option; (option = getopt_long(argc, argv, "c:h", options, NULL)) != -1;) {
         switch (option) {
         case 'c': config_path = optarg; break;

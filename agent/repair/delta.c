@@ -128,6 +128,9 @@ bool delta_plan(struct job *job, struct primary *primary, struct delta *ret_delt
     if (*ret_delta->stanza == '\0') {
         return false;
     }
+    if (store_uses_unsafe_options(job->config, find_repository(job))) {
+        return REJECT(ret_delta, "pgbackrest.conf still has options that leave a restore incomplete");
+    }
     if (!wal_archive_exists(job)) {
         return REJECT(ret_delta, "the node could not read the archive");
     }
