@@ -3,7 +3,7 @@ base_pure = static_library('base-pure', 'address.c', 'block.c', 'mutant.c', 'pos
   'units.c', include_directories: root)
 
 base = static_library('base', 'clock.c', 'error.c', 'failpoint.c', 'fields.c', 'file.c', 'filesystem.c', 'log.c',
-  'memory.c', 'names.c', 'problem_json.c', 'setting.c', 'timestamp.c', 'watchdog.c',
+  'memory.c', 'names.c', 'problem_json.c', 'setting.c', 'timestamp.c', 'zone.c', 'watchdog.c',
   include_directories: root, dependencies: jansson, link_with: base_pure)
 base_dep = declare_dependency(link_with: [base, base_pure], dependencies: jansson, include_directories: root)
 

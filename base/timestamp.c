@@ -8,11 +8,11 @@
 
 #include "base/text.h"
 #include "base/units.h"
+#include "base/zone.h"
 
-#define ZONES   "/usr/share/zoneinfo/"
 #define LETTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-enum { DAY_S = 24 * 3600, ZONE_SIZE = 64 };
+enum { DAY_S = 24 * 3600 };
 static const int64_t last_ms = INT64_C(253402300799999); /* The end of the year 9999. */
 
 /* What a text says. */
@@ -124,13 +124,6 @@ static void add_moment(struct moments *moments, time_t moment)
     moments->is_found = true;
 }
 
-/* @zone NULL: the process has no TZ. */
-static void enter_zone(const char *zone)
-{
-    (void)(zone != NULL ? setenv("TZ", zone, 1) : unsetenv("TZ"));
-    tzset();
-}
-
 static bool is_called(time_t moment, const char *abbreviation)
 {
     struct tm tm;
@@ -160,10 +153,10 @@ static enum timestamp_result search_zones(const char *name, struct moments *mome
 {
     char line[256], zone[ZONE_SIZE];
     bool is_in_season = false, is_named = false;
-    FILE *table = fopen(ZONES "zone.tab", "re");
+    FILE *table = fopen(ZONE_DIRECTORY "zone.tab", "re");
     while (table != NULL && !is_named && fgets(line, sizeof line, table) != NULL) {
         if (*line != '#' && sscanf(line, "%*s %*s %63s", zone) == 1) {
-            enter_zone(zone);
+            zone_enter(zone);
             is_named = strcasecmp(zone, name) == 0;
             if (add_moments(moments, name)) {
                 is_in_season = true;
@@ -179,12 +172,10 @@ static enum timestamp_result search_zones(const char *name, struct moments *mome
         return is_in_season && !moments->are_several ? TIMESTAMP_OK : TIMESTAMP_ABBREVIATION;
     }
     if (!is_named) { /* The table lacks aliases, such as US/Eastern. */
-        FILE *file = fopen(PHRASE(ZONES "%s", name), "re");
-        is_named = file != NULL && fgets(line, sizeof "TZif", file) != NULL && strcmp(line, "TZif") == 0;
-        if (file == NULL || fclose(file) != 0 || !is_named) {
+        if (!zone_exists(name)) {
             return TIMESTAMP_INVALID;
         }
-        enter_zone(name);
+        zone_enter(name);
     }
     (void)add_moments(moments, NULL);
     return TIMESTAMP_OK;
@@ -216,7 +207,7 @@ static enum timestamp_result find_moments(const char *zone, struct moments *mome
     }
     const char *own = getenv("TZ"), *kept = own != NULL ? TEXT("%s", own) : NULL;
     const enum timestamp_result result = search_zones(zone, moments);
-    enter_zone(kept);
+    zone_enter(kept);
     return result == TIMESTAMP_INVALID && *number != '\0' ? TIMESTAMP_POSIX_ZONE : result;
 }
 
@@ -284,6 +275,24 @@ enum timestamp_result timestamp_resolve(const char *text, int64_t now_ms, int64_
             return result;
         }
     }
+}
+
+enum timestamp_result timestamp_resolve_start(const char *text, int64_t now_ms, int64_t *ret_ms)
+{
+    const enum timestamp_result result = timestamp_resolve(text, now_ms, ret_ms);
+    if (result != TIMESTAMP_SKIPPED && result != TIMESTAMP_AMBIGUOUS) {
+        return result;
+    }
+    /* Only the day after it has an exact time. From there, six more days keep the day of the week. */
+    int64_t next_ms;
+    const enum timestamp_result next = timestamp_resolve(text, *ret_ms, &next_ms);
+    return next == TIMESTAMP_OK ? timestamp_resolve(text, next_ms + DAY_S * INT64_C(5500), ret_ms) : result;
+}
+
+bool timestamp_find_zone(const char *text, char ret_name[ZONE_SIZE])
+{
+    struct parts parts;
+    return read_parts(text, &parts) && zone_find(parts.zone, ret_name);
 }
 
 const char *timestamp_explain(enum timestamp_result result)

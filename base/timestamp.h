@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/zone.h"
+
 /* A date and time with its zone, as RFC 3339 or PostgreSQL writes it: "2027-01-31T02:30:00.5Z",
  * "2027-01-31 02:30+01", "2027-01-31 02:30 UTC". Years run from 1970 to 9999. */
 bool timestamp_parse(const char *text, int64_t *ret_ms);
@@ -26,6 +28,12 @@ enum timestamp_result timestamp_read(const char *text, int64_t *ret_us);
 /* The same in milliseconds, and: without a zone, in local time; without a date, the next such time after @now_ms; and
  * "+2h", a duration after @now_ms. */
 enum timestamp_result timestamp_resolve(const char *text, int64_t now_ms, int64_t *ret_ms);
+
+/* The same for the start of a schedule: if the clocks skip or repeat that time of day next, it is a week later. */
+enum timestamp_result timestamp_resolve_start(const char *text, int64_t now_ms, int64_t *ret_ms);
+
+/* The named zone that such a @text is in, which may be this host's. False: it has a fixed offset, or is a duration. */
+bool timestamp_find_zone(const char *text, char ret_name[ZONE_SIZE]);
 
 /* What follows the time in a message: "has no time zone". NULL for the first two results. */
 const char *timestamp_explain(enum timestamp_result result);

@@ -19,7 +19,7 @@ policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settin
 policy_dep = declare_dependency(link_with: policy, dependencies: [declaration_dep, net_dep, pg_dep])
 
 repository = static_library('repository', 'repository.c', 'repository_file.c', 'repository_options.c', 'promotion.c',
-  dependencies: net_dep)
+  'schedule_zone.c', dependencies: net_dep)
 repository_dep = declare_dependency(link_with: repository, dependencies: net_dep)
 
 # What the agent and the set-up commands both check of a server's files.

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/repository_file.h"
+#include "cluster/schedule_zone.h"
 
 #define TOKEN_PATH(repository) TEXT("%s/.pgregent-test", (repository)->location)
 
@@ -116,6 +117,9 @@ static void test(struct job *job)
                   survey.catalog.n_backups > 0 || survey.catalog.has_earlier, "left_out",
                   store_list_left_out(&survey.repository), "expiring_backups",
                   json_flag_at(job->arguments, "foresees") ? expire_foresee(job, &survey) : NULL));
+    (void)json_object_set_new(
+        job->result, "zone",
+        schedule_zone_describe(json_object_get(job->arguments, "zone"), clock_wall_ms()));
     (void)json_object_set_new(job->result, "warning", json_printable(store_recall_warnings()));
 }
 

@@ -22,6 +22,7 @@
 #include "base/block.h"
 #include "base/certificates.h"
 #include "agent/files.h"
+#include "cluster/schedule_zone.h"
 
 #define TLS_FILE(job, name) TEXT("%s/" name, dirname(TEXT("%s", (job)->config->tls_cert)))
 
@@ -68,8 +69,10 @@ static json_t *find_missing(struct job *job, const json_t *backups)
 static _Noreturn void finish_with_catalog(struct job *job, json_t *expiry)
 {
     json_t *catalog = survey_summarize(job);
-    task_finish(job, json_pack("{s:o, s:o, s:o*}", "catalog", catalog, "missing",
-                               find_missing(job, json_object_get(catalog, "backups")), "expiry", expiry));
+    task_finish(job,
+                json_pack("{s:o, s:o, s:o*, s:o*}", "catalog", catalog, "missing",
+                          find_missing(job, json_object_get(catalog, "backups")), "expiry", expiry, "zone",
+                          schedule_zone_describe(json_object_get(job->arguments, "zone"), clock_wall_ms())));
 }
 
 void take_survey(struct job *job)

@@ -8,12 +8,12 @@ const struct command backup_commands[] = {
      .arguments = "[CLUSTER]",
      .most = 1,
      .find_omission = change_without_arguments,
-     .options =
-         OPTIONS(USE(REPO), USE(REPO_CONFIG), USE(STANZA), USE(KEEP), USE(EVERY),
-                 USE_AS(AT, "when a backup begins: 03:30 (local time), \"03:30 UTC\"; default: 02:00 UTC"),
-                 USE(FULL_EVERY), USE(PROVE_EVERY),
-                 USE_AS(FORCE, "replace your own archive_command, or go on after a major upgrade"),
-                 USE_AS(DRY_RUN, "only test the repository, and show the plan"), USE(YES)),
+     .options = OPTIONS(
+         USE(REPO), USE(REPO_CONFIG), USE(STANZA), USE(KEEP), USE(EVERY),
+         USE_AS(AT, "when a backup begins: 03:30 (local time), \"03:30 Europe/Berlin\"; default: 02:00 UTC"),
+         USE(FULL_EVERY), USE(PROVE_EVERY),
+         USE_AS(FORCE, "replace your own archive_command, or go on after a major upgrade"),
+         USE_AS(DRY_RUN, "only test the repository, and show the plan"), USE(YES)),
      .run = run_backup_setup,
      .summary = "archive WAL to a repository, and take backups on a schedule",
      .more =

@@ -3,10 +3,12 @@
 
 #include "base/clock.h"
 #include "base/problem_json.h"
+#include "base/timestamp.h"
 #include "base/units.h"
 #include "cli/backup/internal.h"
 #include "cli/config.h"
 #include "cli/operation.h"
+#include "cluster/reasons.h"
 #include "cluster/repository_options.h"
 
 #define DURATION(object, name)                                                                               \
@@ -15,7 +17,7 @@
 /* How much of the last commits is lost with all hosts. */
 #define ARCHIVE_TIMEOUT "60s"
 
-enum { SPREAD_MS = 90000, TARGET_SIZE = 1024 };
+enum { SPREAD_MS = 90000 };
 
 /* --- The declared settings */
 
@@ -76,20 +78,19 @@ static bool has_backups(const json_t *plan)
 
 static void show_schedule(const struct cli *cli, FILE *out, const json_t *plan)
 {
-    const char *at = text_of(plan, "at");
+    const char *at = text_of(plan, "at"), *zone = text_of(plan, "time_zone");
+    const char *in_utc = PHRASE("%.5s UTC", strlen(at) > 11 ? at + 11 : "");
     if (number_of(plan, "every_seconds") == 0) {
         say_in(out, COLOR_NONE, "  - Take backups only on request.\n");
     } else {
-        say_in(out, COLOR_NONE,
-               "  - Take a backup every %s, counted from %.5s UTC, and a full one every %s.\n",
-               DURATION(plan, "every_seconds"), strlen(at) > 11 ? at + 11 : "",
+        say_in(out, COLOR_NONE, "  - Take a backup every %s, counted from %s, and a full one every %s.\n",
+               DURATION(plan, "every_seconds"),
+               *zone != '\0' ? PHRASE("%.5s %s", text_of(plan, "time_of_day"), zone) : in_utc,
                DURATION(plan, "full_every_seconds"));
     }
-    const char *given = cli->options[OPTION_AT];
-    if (given != NULL) {
-        say_in(out, COLOR_NONE,
-               "  - --at %s is %.5s UTC. The schedule does not follow daylight saving time.\n", given,
-               strlen(at) > 11 ? at + 11 : "");
+    if (cli->options[OPTION_AT] != NULL) {
+        say_in(out, COLOR_NONE, "  - --at %s is %s. The schedule %s.\n", cli->options[OPTION_AT], in_utc,
+               *zone != '\0' ? "moves with that zone's daylight saving time" : "stays at that time all year");
     }
 }
 
@@ -159,19 +160,39 @@ static int look_at_nodes(struct following *following, json_t *cluster)
                                                        .message = "not every node has taken the repository"));
 }
 
-static int add_schedule(const struct cli *cli, char *target, size_t size)
+/* The same for the dry run and for the order. */
+struct schedule {
+    int64_t at_ms; /* 0: it stays as it is. */
+    char zone[ZONE_SIZE];
+};
+
+static int read_schedule(const struct cli *cli, struct schedule *ret_schedule)
+{
+    const char *text = cli->options[OPTION_AT];
+    const int64_t now_ms = clock_wall_ms();
+    if (text == NULL) {
+        return EXIT_DONE;
+    }
+    if (!timestamp_find_zone(text, ret_schedule->zone) || ends_with(ret_schedule->zone, "UTC")) {
+        *ret_schedule->zone = '\0';
+    }
+    if (timestamp_resolve_start(text, now_ms, &ret_schedule->at_ms) == TIMESTAMP_OK &&
+        ret_schedule->at_ms > now_ms) {
+        return EXIT_DONE;
+    }
+    return read_time(text, now_ms, &ret_schedule->at_ms); /* It says what is wrong. */
+}
+
+static void add_schedule(const struct cli *cli, const struct schedule *schedule, char *target, size_t size)
 {
     char at[CLOCK_TEXT_SIZE];
-    int64_t at_ms = 0;
-    const int exit_code = cli->options[OPTION_AT] == NULL
-                              ? EXIT_DONE
-                              : read_time(cli->options[OPTION_AT], clock_wall_ms(), &at_ms);
-    target_add(target, size, "at", at_ms == 0 ? NULL : clock_format(at_ms, at, sizeof at));
+    target_add(target, size, "at",
+               schedule->at_ms == 0 ? NULL : clock_format(schedule->at_ms, at, sizeof at));
+    target_add(target, size, "time_zone", *schedule->zone == '\0' ? NULL : schedule->zone);
     target_add_duration(target, size, "every", cli->options[OPTION_EVERY]);
     target_add_duration(target, size, "full_every", cli->options[OPTION_FULL_EVERY]);
     target_add_duration(target, size, "prove_every", cli->options[OPTION_PROVE_EVERY]);
     target_add(target, size, "force", cli->options[OPTION_FORCE] == NULL ? NULL : "true");
-    return exit_code;
 }
 
 static int carry_out(struct cli *cli, const json_t *plan)
@@ -200,15 +221,33 @@ static int carry_out(struct cli *cli, const json_t *plan)
     return exit_code;
 }
 
-static int send_order(struct cli *cli, const char *schedule, bool is_dry_run, json_t **answer)
+static void call_leader(struct cli *cli, const struct schedule *schedule, bool is_dry_run,
+                        struct reply *ret_reply)
 {
-    char target[TARGET_SIZE];
-    (void)text_format(target, sizeof target, "/v1/clusters/%s/backups/setup%s", cli->arguments[0], schedule);
+    char target[1024];
+    (void)text_format(target, sizeof target, "/v1/clusters/%s/backups/setup", cli->arguments[0]);
+    add_schedule(cli, schedule, target, sizeof target);
     offer_name(target, sizeof target);
     target_add(target, sizeof target, "dry_run", is_dry_run ? "true" : NULL);
+    client_call(cli, target, "", ret_reply);
+}
+
+/* Replaces @answer. */
+static int send_order(struct cli *cli, struct schedule *schedule, bool is_dry_run, json_t **answer)
+{
+    struct reply reply;
+    call_leader(cli, schedule, is_dry_run, &reply);
+    /* During a rolling upgrade. The plan then says that the schedule stays at its time in UTC. */
+    if (is_dry_run && *schedule->zone != '\0' && strcmp(reply.reason_code, REASON_UNKNOWN_ARGUMENT) == 0) {
+        *schedule->zone = '\0';
+        reply_release(&reply);
+        call_leader(cli, schedule, is_dry_run, &reply);
+    }
+    const int exit_code = reply.exit_code == EXIT_DONE ? EXIT_DONE : tell_error(cli, &reply);
     json_decref(*answer);
-    *answer = NULL;
-    return ask(cli, answer, "", "%s", target);
+    *answer = exit_code == EXIT_DONE ? json_incref(reply.json) : NULL;
+    reply_release(&reply);
+    return exit_code;
 }
 
 /* No backup expires under a retention that nobody has chosen for its repository. The default stays in force only for the
@@ -219,7 +258,7 @@ static bool would_presume(const json_t *plan)
            (offer_is_elsewhere() || (is_set(plan, "is_new") && count_expiring(plan) != 0));
 }
 
-static int make_plan(struct cli *cli, const char *schedule, json_t **ret_plan)
+static int make_plan(struct cli *cli, struct schedule *schedule, json_t **ret_plan)
 {
     int exit_code = offer_repository(cli);
     exit_code = exit_code == EXIT_DONE ? send_order(cli, schedule, true, ret_plan) : exit_code;
@@ -251,10 +290,10 @@ static int confirm_plan(const struct cli *cli, const json_t *plan)
 
 int run_backup_setup(struct cli *cli)
 {
-    char schedule[TARGET_SIZE] = "";
+    struct schedule schedule = {0};
     json_t *plan = NULL, *answer = NULL;
-    int exit_code = add_schedule(cli, schedule, sizeof schedule);
-    exit_code = exit_code == EXIT_DONE ? make_plan(cli, schedule, &plan) : exit_code;
+    int exit_code = read_schedule(cli, &schedule);
+    exit_code = exit_code == EXIT_DONE ? make_plan(cli, &schedule, &plan) : exit_code;
     if (exit_code != EXIT_DONE || cli->options[OPTION_DRY_RUN] != NULL) {
         if (exit_code == EXIT_DONE && !print_answer(cli, plan)) {
             say("nothing was changed (--dry-run)\n");
@@ -264,7 +303,7 @@ int run_backup_setup(struct cli *cli)
         return exit_code;
     }
     exit_code = confirm_plan(cli, plan);
-    exit_code = exit_code == EXIT_DONE ? send_order(cli, schedule, false, &answer) : exit_code;
+    exit_code = exit_code == EXIT_DONE ? send_order(cli, &schedule, false, &answer) : exit_code;
     show_warnings(answer, plan);
     if (exit_code == EXIT_REFUSED) {
         offer_withdraw();

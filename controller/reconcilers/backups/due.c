@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/json_each.h"
+#include "cluster/schedule_zone.h"
 #include "controller/reconcilers/backups/internal.h"
 
 enum {
@@ -69,6 +70,16 @@ static int64_t lesser(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
+/* By the zone's clocks, a short interval would pause for the hour that they repeat. */
+static int64_t find_slot(const json_t *memo, int64_t every_ms, int64_t now_ms)
+{
+    const json_t *zone = json_object_get(memo, "zone");
+    if (every_ms > HOUR_MS && schedule_zone_is_described(zone)) {
+        return schedule_zone_find_slot(zone, every_ms, now_ms);
+    }
+    return now_ms - ((now_ms - json_time_at(memo, "at_ms")) % every_ms + every_ms) % every_ms;
+}
+
 /* Until `backup setup` has turned archiving on, a backup would fail. That command asks for the first one. */
 static bool is_backup_due(const json_t *memo, int64_t now_ms)
 {
@@ -85,8 +96,7 @@ static bool is_backup_due(const json_t *memo, int64_t now_ms)
         now_ms - since_ms < lesser(RETRY_MS, every_ms)) {
         return false;
     }
-    const int64_t slot_ms =
-        now_ms - ((now_ms - json_time_at(memo, "at_ms")) % every_ms + every_ms) % every_ms;
+    const int64_t slot_ms = find_slot(memo, every_ms, now_ms);
     /* If the damage is in the servers' own data, no number of backups helps. */
     const json_t *list = json_object_get(json_object_get(memo, "catalog"), "backups");
     const bool is_futile =

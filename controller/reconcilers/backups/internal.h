@@ -5,6 +5,7 @@
  *     serial       grows with each change; a task's id is the serial with which it was stored
  *     repository   its id; source: a node that has it; shown: its location, stanza, retention and archive_command
  *     set_up_ms, every_ms, at_ms, full_every_ms, prove_every_ms
+ *     zone         whose clocks the schedule follows (cluster/schedule_zone.h); without it, those of UTC
  *     catalog      what the repository held at the last look (agent/backup/survey.h)
  *     wanted       {KIND: serial of the request}; "full" if the wanted backup has to be one; "expire" for a new retention
  *     task, proof_task, survey_task   of each lane: {id, kind, node, epoch, started_ms}; a backup's "full" and "primary";

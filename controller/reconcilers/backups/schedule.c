@@ -136,6 +136,15 @@ static void note_proof(json_t *next, const json_t *task, const json_t *there, co
     }
 }
 
+/* The operator may have changed the schedule since the task began. */
+static void note_zone(json_t *next, const json_t *zone)
+{
+    if (zone != NULL && json_text_is(json_object_get(next, "zone"), "name", json_text_at(zone, "name")) &&
+        json_count_at(zone, "at_ms") == json_count_at(next, "at_ms")) {
+        (void)json_object_set_new(next, "zone", json_deep_copy(zone));
+    }
+}
+
 /* @there is the agent's state of the task, or NULL. @problem is NULL after a success. */
 static void conclude(struct lane *lane, const struct core *core, const json_t *memo, const json_t *task,
                      const json_t *there, const json_t *problem)
@@ -156,6 +165,7 @@ static void conclude(struct lane *lane, const struct core *core, const json_t *m
     }
     if (has_catalog) {
         schedule_note_catalog(next, result, json_count_at(task, "id"));
+        note_zone(next, json_object_get(result, "zone"));
         note_last(next, task, "survey", NULL, core);
         (void)json_object_del(next, "survey_task"); /* It may have read the repository earlier. */
     } else if (is_new) {
@@ -261,6 +271,12 @@ static void start(struct lane *lane, const struct core *core, const json_t *memo
     (void)json_object_set_new(
         arguments, "keeps_all",
         json_boolean(core->wall_ms - (int64_t)json_count_at(memo, "restored_ms") < KEEP_ALL_MS));
+    if (json_object_get(memo, "zone") != NULL) {
+        (void)json_object_set_new(arguments, "zone",
+                                  json_pack("{s:s, s:I}", "name",
+                                            json_text_at(json_object_get(memo, "zone"), "name"), "at_ms",
+                                            (json_int_t)json_count_at(memo, "at_ms")));
+    }
     if (primary != NO_NODE && offer == NULL) {
         (void)json_object_update_new(arguments, json_pack("{s:s, s:s, s:s}", "kind", "server", "host",
                                                           core->record.nodes[primary].spec.host, "client",

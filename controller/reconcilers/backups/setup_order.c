@@ -30,6 +30,10 @@ static bool check_setup(struct backups *backups, const struct core *core)
             return false;
         }
     }
+    if (json_object_get(backups->words, "time_zone") != NULL && json_count_at(backups->words, "at_ms") == 0) {
+        runner_reply(&backups->order, ERR_INVALID, PROBLEM(.message = "time_zone requires at"));
+        return false;
+    }
     if (!backups_name_repository(backups, core)) {
         return runner_refuse(&backups->order, not_set_up);
     }
@@ -84,6 +88,7 @@ static bool judge_test(struct backups *backups, const struct core *core)
     const bool is_forced = json_flag_at(backups->words, "force");
     backups->found = backups->found != NULL ? backups->found : json_incref(result);
     note_warning(backups);
+    (void)json_object_set(backups->found, "zone", json_object_get(result, "zone"));
     if (json_flag_at(result, "needs_restart")) {
         (void)json_object_set_new(backups->found, "needs_restart", json_true());
     }
@@ -126,6 +131,15 @@ static bool is_lower(const char *retention, const char *former)
                                ends_with(retention, "days") != ends_with(former, "days"));
 }
 
+/* NULL: the order has none. */
+static json_t *name_zone(const json_t *words)
+{
+    return json_object_get(words, "time_zone") == NULL
+               ? NULL
+               : json_pack("{s:s, s:I}", "name", json_text_at(words, "time_zone"), "at_ms",
+                           (json_int_t)json_count_at(words, "at_ms"));
+}
+
 static json_t *compose(struct backups *backups, const struct core *core)
 {
     static const char *const keys[][2] = {
@@ -140,6 +154,11 @@ static json_t *compose(struct backups *backups, const struct core *core)
     }
     if (json_count_at(backups->words, "at_ms") != 0) {
         json_put_number(next, "at_ms", json_count_at(backups->words, "at_ms"));
+        (void)json_object_del(next, "zone");
+        /* If no agent can describe it now, a later survey may. */
+        const json_t *described = json_object_get(backups->found, "zone");
+        (void)json_object_set_new(next, "zone",
+                                  described != NULL ? json_deep_copy(described) : name_zone(backups->words));
     }
     /* The operator needs room now, even within the days after a restore. */
     if (is_lower(json_text_at(json_object_get(next, "shown"), "retention"),
@@ -184,7 +203,9 @@ void order_setup(struct backups *backups, const struct core *core)
         const bool foresees = runner->stage == CHECK && json_flag_at(backups->words, "dry_run");
         runner->stage = TESTED;
         backups_call(backups, runner, backups->asked, backups->words, "test",
-                     json_pack("{s:s, s:b}", "token", token, "foresees", foresees), CALL_MS);
+                     json_pack("{s:s, s:b, s:o*}", "token", token, "foresees", foresees, "zone",
+                               name_zone(backups->words)),
+                     CALL_MS);
     } else if (json_flag_at(backups->words, "dry_run")) {
         json_decref(compose(backups, core));
         runner_answer(runner);

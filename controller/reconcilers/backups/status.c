@@ -7,6 +7,7 @@
 #include "base/json_each.h"
 #include "base/names.h"
 #include "base/timestamp.h"
+#include "cluster/schedule_zone.h"
 #include "controller/diagnosis/nodes.h"
 #include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
@@ -43,6 +44,14 @@ json_t *backups_show_policy(const json_t *memo)
                   "at", report_time(json_time_at(memo, "at_ms")), "full_every_seconds",
                   (json_int_t)json_count_at(memo, "full_every_ms") / 1000, "prove_every_seconds",
                   (json_int_t)json_count_at(memo, "prove_every_ms") / 1000));
+    const json_t *zone = json_object_get(memo, "zone");
+    if (schedule_zone_is_described(zone)) {
+        const int64_t second = schedule_zone_local_start(zone) % DAY_MS / 1000;
+        (void)json_object_update_new(
+            policy, json_pack("{s:s, s:o}", "time_zone", json_text_at(zone, "name"), "time_of_day",
+                              json_sprintf("%02d:%02d:%02d", (int)(second / 3600), (int)(second / 60 % 60),
+                                           (int)(second % 60))));
+    }
     return policy;
 }
 

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/units.h"
+#include "base/zone.h"
 #include "cluster/reasons.h"
 #include "controller/service/api/internal.h"
 
@@ -65,6 +66,7 @@ static const struct argument_type types[] = {
     {"take_over", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"target", ARGUMENT_TEXT, TARGET_MAX},
     {"task", ARGUMENT_TEXT, NAME_SIZE - 1},
+    {"time_zone", ARGUMENT_TEXT, ZONE_SIZE - 1},
     {"timeline", ARGUMENT_INTEGER, 0},
     {"to", ARGUMENT_TEXT, NAME_SIZE - 1},
     {"undo", ARGUMENT_BOOLEAN, 0},

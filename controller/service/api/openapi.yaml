@@ -498,6 +498,7 @@ paths:
         - {name: source, in: query, schema: {type: string}}
         - {name: every, in: query, schema: {type: string}}
         - {name: at, in: query, schema: {type: string}}
+        - {name: time_zone, in: query, schema: {type: string}}
         - {name: full_every, in: query, schema: {type: string}}
         - {name: prove_every, in: query, schema: {type: string}}
         - {name: force, in: query, schema: {type: boolean}}
@@ -519,6 +520,9 @@ paths:
                 at:
                   type: string
                   description: An RFC 3339 time at which a backup is due. The others are whole intervals from it.
+                time_zone:
+                  type: string
+                  description: "With `at`. A zone such as Europe/Berlin, by whose clocks the intervals count. The default is UTC."
                 full_every: {type: string, description: The interval of full backups.}
                 prove_every:
                   type: string
@@ -1572,6 +1576,8 @@ components:
         encrypted: {type: boolean}
         every_seconds: &interval {type: integer, description: 0 means only on request.}
         at: &slot {type: string, format: date-time, description: Backups are due at whole intervals from this time.}
+        time_zone: &time_zone {type: string, description: "By whose clocks the intervals count. Absent for UTC."}
+        time_of_day: &time_of_day {type: string, description: "With `time_zone`: what its clocks show at `at`, such as 03:30:00."}
         full_every_seconds: {type: integer}
         prove_every_seconds: *interval
         restorable_from: {$ref: "#/components/schemas/Time"}
@@ -1642,6 +1648,8 @@ components:
         encrypted: {type: boolean}
         every_seconds: *interval
         at: *slot
+        time_zone: *time_zone
+        time_of_day: *time_of_day
         full_every_seconds: {type: integer}
         prove_every_seconds: *interval
         backups: {type: integer, description: How many the stanza already has.}

@@ -49,7 +49,7 @@ const struct route routes[] = {
      REQUEST_ACKNOWLEDGE_GAP, ""},
     {"GET", CLUSTER "/backups", ACCESS_VIEWER, PLACE_PREFERS, view_backups, 0, ""},
     {"POST", CLUSTER "/backups/setup", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0,
-     "repository source every at full_every prove_every force dry_run"},
+     "repository source every at time_zone full_every prove_every force dry_run"},
     {"POST", CLUSTER "/backups/run", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, "task full"},
     {"POST", CLUSTER "/backups/off", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0, ""},
     {"POST", CLUSTER "/restore", ACCESS_OPERATOR, PLACE_LEADER, change_backups, 0,

@@ -8,6 +8,9 @@
 #include <string.h>
 #include <cmocka.h>
 
+#include "base/clock.h"
+#include "base/timestamp.h"
+#include "cluster/schedule_zone.h"
 #include "controller/reconcilers/backups/internal.h"
 
 #define DAY       ((int64_t)DAY_MS)
@@ -131,6 +134,41 @@ static void test_slots_lie_on_both_sides_of_the_named_time(void **state)
     expect_from(MIDNIGHT + 3 * HOUR + 30 * MINUTE, "backup");
     end_task("backup", MIDNIGHT + 4 * HOUR, true);
     expect_from(MIDNIGHT + 9 * HOUR + 30 * MINUTE, "backup");
+}
+
+/* @expected has the days and times in UTC at which backups begin, in three intervals or days after @from. */
+static void expect_in_berlin(const char *start, int64_t every_ms, const char *from, const char *expected)
+{
+    char begun[PHRASE_SIZE] = "", text[CLOCK_TEXT_SIZE];
+    int64_t at_ms, from_ms;
+    assert_true(timestamp_parse(start, &at_ms) && timestamp_parse(from, &from_ms));
+    json_t *named = json_pack("{s:s, s:I}", "name", "Europe/Berlin", "at_ms", (json_int_t)at_ms);
+    (void)json_object_set_new(memo, "zone", schedule_zone_describe(named, at_ms));
+    json_decref(named);
+    put("at_ms", at_ms);
+    put("every_ms", every_ms);
+    end_task("backup", from_ms, true);
+    for (int64_t now_ms = from_ms; now_ms < from_ms + 3 * (every_ms < DAY ? every_ms : DAY);
+         now_ms += MINUTE) {
+        if (due_is_now(memo, "backup", now_ms, EPOCH)) {
+            text_join(begun, sizeof begun, " ", PHRASE("%.8s", clock_format(now_ms, text, sizeof text) + 8));
+            end_task("backup", now_ms + MINUTE, true);
+        }
+    }
+    assert_string_equal(begun, expected);
+}
+
+static void test_a_schedule_follows_daylight_saving_time(void **state)
+{
+    (void)state;
+    expect_in_berlin("2027-01-05T03:30+01", DAY, "2027-03-26T12:00Z", "27T02:30 28T01:30 29T01:30");
+    expect_in_berlin("2027-07-05T03:30+02", DAY, "2027-10-29T12:00Z", "30T01:30 31T02:30 01T02:30");
+    /* The skipped hour, and the repeated one. */
+    expect_in_berlin("2027-01-05T02:30+01", DAY, "2027-03-26T12:00Z", "27T01:30 28T01:00 29T00:30");
+    expect_in_berlin("2027-01-05T02:30+01", DAY, "2027-10-29T12:00Z", "30T00:30 31T00:30 01T01:30");
+    expect_in_berlin("2027-01-05T03:30+01", 7 * DAY, "2027-03-28T12:00Z", "30T01:30");
+    expect_in_berlin("2027-01-05T03:30+01", 12 * HOUR, "2027-10-30T12:00Z", "30T13:30 31T02:30 31T14:30");
+    expect_in_berlin("2027-01-05T03:30+01", HOUR, "2027-10-31T00:00Z", "31T00:30 31T01:30 31T02:30");
 }
 
 static void test_missed_slots_are_made_up_for_once(void **state)
@@ -374,6 +412,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_four_weeks_of_the_default_schedule),
         TEST(test_slots_lie_on_both_sides_of_the_named_time),
+        TEST(test_a_schedule_follows_daylight_saving_time),
         TEST(test_missed_slots_are_made_up_for_once),
         TEST(test_a_failed_backup_is_retried_after_ten_minutes_or_the_interval),
         TEST(test_a_gap_calls_for_a_full_backup),

@@ -10,6 +10,8 @@
 #include "base/clock.h"
 #include "base/timestamp.h"
 
+#define OWN_ZONE "CET-1CEST,M3.5.0,M10.5.0/3"
+
 /* In Central Europe. @expected: UTC, or what is wrong. */
 static void expect(const char *now, const char *text, const char *expected)
 {
@@ -135,11 +137,54 @@ static void test_zones(void **state)
     assert_int_equal(timestamp_read("2027-01-31 14:05", &at_us), TIMESTAMP_NO_ZONE);
 }
 
+static void test_a_schedule_starts_a_week_after_a_clock_change(void **state)
+{
+    static const char *const cases[][3] = {
+        {"2027-03-27T12:00Z", "02:30 Europe/Berlin", "2027-04-04T00:30:00.000Z"},
+        {"2027-10-30T12:00Z", "02:30 Europe/Berlin", "2027-11-07T01:30:00.000Z"},
+        {"2027-03-13T12:00Z", "02:30 America/Los_Angeles", "2027-03-21T09:30:00.000Z"},
+        {"2027-09-25T00:00Z", "02:30 Pacific/Auckland", "2027-10-02T13:30:00.000Z"},
+        {"2027-03-27T12:00Z", "03:30 Europe/Berlin", "2027-03-28T01:30:00.000Z"},
+    };
+    char formatted[CLOCK_TEXT_SIZE];
+    int64_t now_ms, at_ms;
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_true(timestamp_parse(cases[i][0], &now_ms));
+        assert_int_equal(timestamp_resolve_start(cases[i][1], now_ms, &at_ms), TIMESTAMP_OK);
+        assert_string_equal(clock_format(at_ms, formatted, sizeof formatted), cases[i][2]);
+    }
+}
+
+static void test_only_a_named_zone_is_followed(void **state)
+{
+    static const char *const cases[][2] = {
+        {"03:30 Europe/Berlin", "Europe/Berlin"},
+        {"2027-01-31 03:30 europe/berlin", "Europe/Berlin"},
+        {"03:30", "Asia/Tokyo"},
+        {"03:30 CET", ""},
+        {"03:30+01", ""},
+        {"+2h", ""},
+        {"03:30 ../zoneinfo/Europe/Berlin", ""},
+    };
+    char name[ZONE_SIZE];
+    (void)state;
+    zone_enter(":Asia/Tokyo");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        assert_string_equal(timestamp_find_zone(cases[i][0], name) ? name : "", cases[i][1]);
+    }
+    zone_enter(OWN_ZONE);
+    assert_false(timestamp_find_zone("03:30", name));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forms), cmocka_unit_test(test_zones),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_forms),
+                                       cmocka_unit_test(test_zones),
                                        cmocka_unit_test(test_nonsense_is_refused),
-                                       cmocka_unit_test(test_a_clock_change_is_not_guessed)};
-    (void)setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
+                                       cmocka_unit_test(test_a_clock_change_is_not_guessed),
+                                       cmocka_unit_test(test_a_schedule_starts_a_week_after_a_clock_change),
+                                       cmocka_unit_test(test_only_a_named_zone_is_followed)};
+    (void)setenv("TZ", OWN_ZONE, 1);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -29,6 +29,8 @@ def ask(module: AnsibleModule, words: list, typed: str = "\n") -> dict:
     code, output, errors = module.run_command(["pgregent", *words, "--json"], data=typed, expand_user_and_vars=False)
     if code != 0:
         module.fail_json(msg=errors.strip(), cmd=["pgregent", *words], rc=code)
+    if errors.strip():  # Such as the options that are left out.
+        module.warn(errors.strip())
     return json.loads(output)
 
 
@@ -40,6 +42,8 @@ def set_up(module: AnsibleModule, wishes: dict, mode: str) -> dict:
 
 
 def time_of_day(policy: dict) -> str:
+    if "time_zone" in policy:
+        return f"{policy['time_of_day']} {policy['time_zone']}"
     return policy["at"].partition("T")[2]
 
 
