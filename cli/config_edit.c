@@ -7,6 +7,7 @@
 
 #include "base/file.h"
 #include "cli/config.h"
+#include "cluster/archive_settings.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
 #include "yaml/tree.h"
@@ -54,8 +55,10 @@ static int replace(const struct cli *cli, json_t *declaration, void *data)
     const struct edit *edit = data;
     (void)cli;
     if (edit->base == NULL) {
+        json_t *whole = json_deep_copy(edit->ours);
+        archive_settings_keep(declaration, whole);
         (void)json_object_clear(declaration);
-        (void)json_object_update(declaration, edit->ours);
+        (void)json_object_update_new(declaration, whole);
         return EXIT_DONE;
     }
     return config_merge(edit->base, edit->ours, declaration)

@@ -4,7 +4,8 @@ cluster = static_library('cluster', 'held_slots.c', 'names.c', 'skip_list.c', 's
 cluster_dep = declare_dependency(link_with: cluster, include_directories: root)
 
 # Apart, because they allocate.
-declaration = static_library('declaration', 'declaration.c', 'hba_fields.c', 'permission.c', dependencies: base_dep)
+declaration = static_library('declaration', 'archive_settings.c', 'declaration.c', 'hba_fields.c', 'permission.c',
+  dependencies: base_dep)
 declaration_dep = declare_dependency(link_with: declaration, dependencies: base_dep)
 agent_messages = static_library('agent_messages', 'agent_messages.c', dependencies: base_dep)
 agent_messages_dep = declare_dependency(link_with: agent_messages, dependencies: base_dep)

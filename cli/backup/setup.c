@@ -8,6 +8,7 @@
 #include "cli/backup/internal.h"
 #include "cli/config.h"
 #include "cli/operation.h"
+#include "cluster/archive_settings.h"
 #include "cluster/reasons.h"
 #include "cluster/repository_options.h"
 
@@ -316,29 +317,47 @@ int run_backup_setup(struct cli *cli)
 
 /* --- off */
 
-/* With archive_mode on and no command, WAL would pile up. */
-int run_backup_off(struct cli *cli)
+/* An earlier run may have dropped only the schedule. */
+static int require_archiving(struct cli *cli)
 {
-    json_t *cluster = NULL, *answer = NULL;
+    json_t *cluster = NULL, *settings = NULL;
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
     if (exit_code == EXIT_DONE && !json_is_object(json_object_get(cluster, "backups"))) {
+        exit_code = config_read(cli, &settings);
+    }
+    if (settings != NULL && !archive_settings_are_declared(json_object_get(settings, "postgresql"))) {
         exit_code = complain_of(EXIT_REFUSED, PROBLEM(.code = "backups_not_set_up",
                                                       .message = "the cluster has no backup repository"));
     }
+    json_decref(settings);
     json_decref(cluster);
-    exit_code = exit_code == EXIT_DONE
-                    ? confirm(cli, "This restarts the servers of %s. Later commits cannot be restored.",
-                              cli->arguments[0])
-                    : exit_code;
-    exit_code = exit_code == EXIT_DONE ? declare(cli, json_pack("{s:s, s:n, s:n}", "archive_mode", "off",
-                                                                "archive_command", "archive_timeout"))
-                                       : exit_code;
-    exit_code = exit_code == EXIT_DONE
-                    ? ask(cli, &answer, "", "/v1/clusters/%s/backups/off", cli->arguments[0])
-                    : exit_code;
-    if (exit_code == EXIT_DONE && !print_answer(cli, answer)) {
-        say("%s is no longer backed up\n", cli->arguments[0]);
+    return exit_code;
+}
+
+/* The schedule goes first, since the leader keeps archiving on while there is one. With archive_mode on and no command, WAL
+ * would pile up. */
+int run_backup_off(struct cli *cli)
+{
+    const char *name = cli->arguments[0];
+    json_t *answer = NULL;
+    int exit_code = require_archiving(cli);
+    if (exit_code == EXIT_DONE) {
+        exit_code = confirm(cli, "This restarts the servers of %s. Later commits cannot be restored.", name);
+    }
+    if (exit_code == EXIT_DONE) {
+        exit_code = ask(cli, &answer, "", "/v1/clusters/%s/backups/off", name);
+    }
+    if (exit_code != EXIT_DONE) {
+        return exit_code;
+    }
+    exit_code = declare(
+        cli, json_pack("{s:s, s:n, s:n}", "archive_mode", "off", "archive_command", "archive_timeout"));
+    if (exit_code != EXIT_DONE) {
+        say_hint(stderr,
+                 "No more backups are taken, but WAL is still archived. Run \"pgregent backup off\" again.");
+    } else if (!print_answer(cli, answer)) {
+        say("%s is no longer backed up\n", name);
     }
     json_decref(answer);
-    return exit_code;
+    return exit_code == EXIT_REFUSED ? EXIT_FAILED : exit_code;
 }

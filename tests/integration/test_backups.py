@@ -244,6 +244,21 @@ def test_a_cluster_that_is_adopted_anew_asks_for_its_schedule(site):
     assert "backups_not_set_up" not in site.problems() and site.status()["backups"]["restorable_from"]
 
 
+def test_no_change_of_settings_ends_the_archiving(site):
+    site.asked.run("pgregent spec | sed '/^postgresql:/,$d' >old.yaml; echo 'parameters: {work_mem: 9MB}' >settings.yaml")
+    site.asked.run("cp old.yaml off.yaml; echo 'postgresql: {parameters: {archive_mode: off}}' >>off.yaml")
+    site.asked.run("echo 'postgresql: {parameters: {work_mem: 8MB}}' >>old.yaml")
+    for command in ("apply -f off.yaml --force", "config unset archive_command", "config set archive_mode=off",
+                    "config set archive_command=true --node db2 --force"):
+        assert "while backups are set up" in site.cli(command, expect=REFUSED)
+    for command in ("apply -f old.yaml --wait", "config edit -f settings.yaml"):
+        output = site.cli(command)
+        assert "work_mem" in output and "archive_" not in output, output
+    assert "unchanged" in site.cli("config edit -f settings.yaml")
+    assert site.cli("config get archive_timeout").strip() == "60s"
+    assert archive_a_segment(site)
+
+
 def test_backups_are_turned_off_and_on_again(site):
     client, count = site.client(), len(site.backups())
     site.cli("backup off --yes")

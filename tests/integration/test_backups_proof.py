@@ -1,7 +1,6 @@
 """What a backup and its test restore notice, and what happens to old backups."""
 import os
 import pathlib
-import shlex
 import signal
 import subprocess
 
@@ -219,16 +218,13 @@ def test_a_test_restore_holds_up_no_backup_and_outlasts_the_expiry_of_its_own(si
 def test_a_test_restore_waits_for_an_archiver_that_is_behind(site):
     primary = site.wait_healthy()
     command = primary.value("SHOW archive_command")
-    for machine in site.machines:
-        machine.run("cat >>/etc/pgregent/agent.yaml; systemctl reload pgregent-agent",
-                    typed="settings:\n  allow: [archive_command]\n")
-    site.cli(f"config set {shlex.quote(f'archive_command=sleep 5; {command}')} --yes")
+    primary.sql(f"ALTER SYSTEM SET archive_command = 'sleep 5; {command}'; SELECT pg_reload_conf()")
     for _ in range(10):
         primary.sql("SELECT txid_current(); SELECT pg_switch_wal()")
     began = now()
     assert "archiving" in site.cli("backup prove")
     assert (now() - began).seconds > 40
-    site.cli(f"config set {shlex.quote(f'archive_command={command}')} --yes")
+    primary.sql("ALTER SYSTEM RESET archive_command; SELECT pg_reload_conf()")
 
 
 def test_a_failing_expiry_is_only_a_warning(site):

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/problem_json.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/archive_settings.h"
 #include "cluster/declaration.h"
 #include "cluster/pool_settings.h"
 #include "cluster/probe_role.h"
@@ -107,6 +108,23 @@ static bool has_common_pools(struct settings_order *order)
         }
     }
     return true;
+}
+
+static bool keeps_archiving(struct settings_state *state, const struct core *core)
+{
+    const json_t *backups = state->host->memo(state->host->data, core->cluster, BACKUPS_MEMO);
+    if (backups == NULL) {
+        return true;
+    }
+    const char *name =
+        archive_settings_find_harm(settings_declaration(settings_memo(state, core)), state->order.declaration,
+                                   json_text_at(json_object_get(backups, "shown"), "archive_command"));
+    return name == NULL ||
+           refuse(&state->order,
+                  PROBLEM(.code = "setting_reserved", .subject = name,
+                          .message = PHRASE("parameter %s cannot be changed while backups are set up", name),
+                          .detail = "WAL would no longer reach their repository.",
+                          .hint = "Leave it out. To stop archiving, run \"pgregent backup off\"."));
 }
 
 static bool has_standby_to_try(struct settings_order *order, const struct core *core)
@@ -389,7 +407,8 @@ static void conclude(struct settings_state *state, const struct core *core)
         runner_answer(&order->runner);
     } else if (state->runner.job.state != JOB_IDLE) {
         return; /* Its result may change the memo. */
-    } else if (is_current(order, memo) && !answer_if_unchanged(state, memo) && can_begin(state, core)) {
+    } else if (is_current(order, memo) && !answer_if_unchanged(state, memo) && keeps_archiving(state, core) &&
+               can_begin(state, core)) {
         store(state, core);
     }
 }
@@ -418,7 +437,7 @@ void settings_propose(void *self, const struct core *core, const struct settings
     order->proposal.based_on =
         proposal->based_on == BASED_ON_ANY ? settings_version(memo) : proposal->based_on;
     if (is_current(order, memo) && !answer_if_unchanged(state, memo) && is_supported(state, core) &&
-        has_common_pools(order) && !proposal->is_dry_run) {
+        has_common_pools(order) && keeps_archiving(state, core) && !proposal->is_dry_run) {
         (void)can_begin(state, core);
     }
 }

@@ -7,6 +7,7 @@
 #include "base/json_each.h"
 #include "base/memory.h"
 #include "cluster/agent_protocol.h"
+#include "cluster/archive_settings.h"
 #include "cluster/declaration.h"
 #include "cluster/reasons.h"
 #include "controller/reconcilers/settings/proposal.h"
@@ -104,6 +105,12 @@ bool section_take(struct exchange *exchange, const char *file)
     if (rv == ERR_OK && json != NULL) {
         rv = declaration_read(json, &exchange->declaration, &err);
         rv = rv == ERR_OK ? check_nodes(exchange, &err) : rv;
+    }
+    /* On the other route, a parameter is missing because of `config unset`. */
+    if (rv == ERR_OK && json != NULL && exchange->spec != NULL) {
+        archive_settings_keep(
+            settings_declaration(find_memo(&exchange->api->source, exchange_cluster(exchange))),
+            exchange->declaration);
     }
     json_decref(json);
     if (rv != ERR_OK) {
@@ -240,7 +247,8 @@ void section_report(struct exchange *exchange, bool is_conditional)
 static bool is_lasting(struct problem refusal)
 {
     static const char *const codes[] = {SETTINGS_NOT_PERMITTED, SETTINGS_REJECTED,    REASON_SETTINGS_CHANGED,
-                                        REASON_AGENT_TOO_OLD,   "upgrade_incomplete", "agents_needed"};
+                                        REASON_AGENT_TOO_OLD,   "upgrade_incomplete", "agents_needed",
+                                        "setting_reserved"};
     bool is_listed = false;
     for (size_t i = 0; refusal.code != NULL && i < sizeof codes / sizeof *codes; i++) {
         is_listed |= strcmp(refusal.code, codes[i]) == 0;
