@@ -63,39 +63,47 @@ def test_each_line_is_used_or_named(lab, is_oldest):
         output = set_up(site, text, expect=REFUSED)
         assert cause in output and "correct-horse" not in output, output
     assert "line 2: compress-type" in set_up(site, "compress-type=gz\ncompress-type=zst", expect=2)
+    assert "under [default]" in set_up(site, "[default]\nrepo1-cipher-pass=correct-horse", expect=2)
+    site.asked.run(r"printf 'repo1-cipher-pass=gr\374n\n' >latin.conf")
+    assert "not UTF-8" in site.cli(f"backup setup --repo {site.repository.url} --repo-config latin.conf", expect=REFUSED)
     assert "whole days" in set_up(site, "", "--keep 1M", expect=2)
     assert site.repository.files("backup/") == []
 
-    output = set_up(site, 'compress-type=LZ4 # fast\nexclude=a\nexclude=b\nlog-level-file=debug\n'
+    output = set_up(site, 'compress-type=LZ4 # fast\nexclude=log\nexclude=pg_log\nlog-level-file=debug\n'
                           '[global:archive-push]\nprocess-max="3"\n',
                     "--keep '30 days' --full-every 2w --at '03:30 Asia/Tokyo'")
-    assert all(part in output for part in ("not used: log-level-file", "30 days", "14d", "is 18:30 UTC")), output
+    assert all(part in output for part in ("log-level-file (line 4)", "30 days", "14d", "is 18:30 UTC")), output
+    assert [site.status()["backups"][key] for key in ("time_zone", "time_of_day")] == ["Asia/Tokyo", "03:30:00"]
     assert any(name.endswith(".lz4") for name in site.repository.files("archive/"))
     site.cli("backup setup --keep 1w --yes")
     db3 = site.machines[2]
     assert find_value(db3, "archive-push", "process-max") == ["3"]
-    assert find_value(db3, "backup", "exclude") == ["a,", "b"]
+    assert find_value(db3, "backup", "exclude") == ["log,", "pg_log"]
     assert find_value(db3, "backup", "repo1-retention-full") == ["7"]
     assert find_value(db3, "archive-push", "archive-async") == ["true"]
     assert find_value(db3, "archive-get", "archive-async") == []
     assert find_value(db3, "archive-push", "archive-timeout") == []
     site.cli("backup prove")
-    set_up(site, "repo1-retention-archive-type=diff")
-    assert "warning: pgBackRest: WAL segments will not be expired" in site.cli("backup now")
+    warning = "warning: pgBackRest: 'compress' and 'compress-type' options should not both be set"
+    assert warning in set_up(site, "compress=y", "--dry-run")
+    set_up(site, "compress=y")
+    assert warning in site.cli("backup now")
 
     db3.run(f"sed -i -e '1s/ for .* processors//' -e /archive-async/d {CONFIG}")
     wait_for(lambda: "archive-async=y" in db3.path(CONFIG).read_text(), "an older agent's file is replaced", every=0.3)
 
 
-def test_a_quoted_passphrase_opens_the_repository_that_has_it(lab):
-    site, text = BackedUp(lab), 'repo1-cipher-pass="correct-horse"\n'
+def test_an_odd_passphrase_opens_the_repository_that_has_it(lab):
+    """Release 0.5.0 has put U+FFFD in the place of a byte in Latin-1."""
+    site, text = BackedUp(lab), 'repo1-cipher-pass="gr\N{REPLACEMENT CHARACTER}n"\n'
     db1 = site.asked
     db1.run("cat >/tmp/own.conf", typed=f"[global]\n{text}repo1-cipher-type=aes-256-cbc\nlog-level-file=off\n")
     db1.run(f"{AS_POSTGRES} pgbackrest --config=/tmp/own.conf --repo1-path={site.repository.url} --stanza=main "
             f"--pg1-path={db1.data} stanza-create")
-    assert "the quotes or the comment are part of repo1-cipher-pass" in set_up(site, text)
-    moment = site.pass_moment()
+    db1.path("/root/repository.conf").write_bytes(b'repo1-cipher-pass="gr\xfcn"\n')
     arguments = f"--repo {site.repository.url} --repo-config repository.conf"
+    assert "is not corrected" in site.cli(f"backup setup {arguments} --prove-every 0")
+    moment = site.pass_moment()
     assert site.json(f"restore --to {moment} {arguments} --dry-run")["backup"]
 
 
