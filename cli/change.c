@@ -79,7 +79,8 @@ static int confirm_end_of_holds(struct cli *cli, const json_t *plan)
 {
     char held[PHRASE_SIZE] = "";
     json_t *cluster = NULL;
-    if (find_by(json_object_get(plan, "changes"), "key", "rejoin.on_loss") == NULL) {
+    const json_t *change = find_by(json_object_get(plan, "changes"), "key", "rejoin.on_loss");
+    if (strcmp(text_of(change, "before"), "hold") != 0) {
         return EXIT_DONE;
     }
     int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", text_of(plan, "cluster"));

@@ -178,7 +178,9 @@ static int check_usage(const struct command *command, const struct cli *cli)
 /* A command that can ask goes as far as its question, so that the operator sees what it would do. */
 static int heed_input(const struct command *command, struct cli *cli)
 {
-    if (command->only_reads || cli->options[OPTION_DRY_RUN] != NULL || cli->options[OPTION_YES] != NULL) {
+    const char *const *options = cli->options;
+    if (command->only_reads || options[OPTION_DRY_RUN] != NULL || options[OPTION_YES] != NULL ||
+        options[OPTION_ANSWER] != NULL /* Its input is another host's request. */) {
         return EXIT_DONE;
     }
     cli->is_declined = input_says_no();

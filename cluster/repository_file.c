@@ -12,6 +12,9 @@
 #define LOWER "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define WORD  LOWER "ABCDEFGHIJKLMNOPQRSTUVWXYZ_."
 
+#define NO_BREAK_SPACE   "\u00A0"
+#define ZERO_WIDTH_SPACE "\u200B"
+
 enum { SECTION_SIZE = 64, LINE_MAX_BYTES = 4096 };
 
 static const char *const switch_patterns[] = {
@@ -20,8 +23,8 @@ static const char *const switch_patterns[] = {
 /* pgBackRest still takes these without "repo1-". */
 static const char *const former_patterns[] = {"retention-*", "hardlink", NULL};
 
-/* With those that word processors and web pages put in: the no-break space, the one without width, and curly quotes. */
-static const char *const blanks[] = {" ", "\t", "\u00A0", "\u200B", NULL};
+/* With those that word processors and web pages put in. */
+static const char *const blanks[] = {" ", "\t", NO_BREAK_SPACE, ZERO_WIDTH_SPACE, NULL};
 static const char *const quotes[][2] = {{"\"", "\""},         {"'", "'"},           {"\u201C", "\u201D"},
                                         {"\u2018", "\u2019"}, {"\u201E", "\u201C"}, {"\u201D", "\u201D"},
                                         {"\u00AB", "\u00BB"}};
@@ -105,8 +108,8 @@ const char *repository_find_odd_passphrase(const json_t *options)
     if (strstr(passphrase, FILE_BAD_BYTE) != NULL) {
         return "bytes that are not UTF-8";
     }
-    if (strcmp(trim(TEXT("%s", passphrase)), passphrase) != 0) {
-        return "an invisible character at its start or its end";
+    if (contains_any(passphrase, ARGUMENTS(NO_BREAK_SPACE, ZERO_WIDTH_SPACE))) {
+        return "a no-break space or an invisible character";
     }
     if (strcmp(unwrap(TEXT("%s", passphrase)), passphrase) != 0) {
         return "quotes around it or a comment behind it";

@@ -245,7 +245,8 @@ def test_a_cluster_that_is_adopted_anew_asks_for_its_schedule(site):
 
 
 def test_no_change_of_settings_ends_the_archiving(site):
-    site.asked.run("pgregent spec | sed '/^postgresql:/,$d' >old.yaml; echo 'parameters: {work_mem: 9MB}' >settings.yaml")
+    site.asked.run("pgregent spec | sed '/^postgresql:/,$d' >old.yaml")
+    site.asked.run("echo 'parameters: {work_mem: 9MB}' >settings.yaml")
     site.asked.run("cp old.yaml off.yaml; echo 'postgresql: {parameters: {archive_mode: off}}' >>off.yaml")
     site.asked.run("echo 'postgresql: {parameters: {work_mem: 8MB}}' >>old.yaml")
     for command in ("apply -f off.yaml --force", "config unset archive_command", "config set archive_mode=off",
@@ -257,6 +258,15 @@ def test_no_change_of_settings_ends_the_archiving(site):
     assert "unchanged" in site.cli("config edit -f settings.yaml")
     assert site.cli("config get archive_timeout").strip() == "60s"
     assert archive_a_segment(site)
+
+
+def test_a_no_stops_the_commands_that_work_on_the_host(site):
+    """tests/unit/test_cli_consent.c has the others."""
+    standby = site.others(site.wait_healthy())[-1]
+    for machine, command in [(site["db1"], "invite"), (site["db1"], "rotate certificates"), (standby, "leave")]:
+        assert "not confirmed" in machine.run(f"echo n | pgregent {command}", expect=REFUSED)
+    assert standby.run("bash", typed="pgregent leave\necho the rest runs\n").endswith("the rest runs\n")
+    site.wait_healthy(can_fail_over=True)
 
 
 def test_backups_are_turned_off_and_on_again(site):

@@ -65,7 +65,8 @@ def test_each_line_is_used_or_named(lab, is_oldest):
     assert "line 2: compress-type" in set_up(site, "compress-type=gz\ncompress-type=zst", expect=2)
     assert "under [default]" in set_up(site, "[default]\nrepo1-cipher-pass=correct-horse", expect=2)
     site.asked.run(r"printf 'repo1-cipher-pass=gr\374n\n' >latin.conf")
-    assert "not UTF-8" in site.cli(f"backup setup --repo {site.repository.url} --repo-config latin.conf", expect=REFUSED)
+    output = site.cli(f"backup setup --repo {site.repository.url} --repo-config latin.conf", expect=REFUSED)
+    assert "not UTF-8" in output
     assert "whole days" in set_up(site, "", "--keep 1M", expect=2)
     assert site.repository.files("backup/") == []
 

@@ -77,7 +77,7 @@ def test_old_backups_stay_until_the_operator_lets_them_go(lab, is_oldest):
     assert back_up(site) == "30 days" and list_full(site, "shop")[:2] == old[1:]
 
 
-@pytest.mark.needs("release")
+@pytest.mark.needs("release-0.5.0")
 def test_an_option_that_the_last_release_has_stored_thins_no_clone(lab):
     site = BackedUp(lab, release="0.5.0")
     db1, _, db3 = site.machines

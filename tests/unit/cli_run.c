@@ -112,7 +112,8 @@ static void run_program(struct world *world, const char *who, const char *variab
         assert_int_equal(uv_write(&write, (uv_stream_t *)&run.in, &buffer, 1, on_written), 0);
     }
     world_wait(world, &run.is_done);
-    if (exit_code == EXIT_ANY ? run.exit_code < 0 || run.exit_code > EXIT_UNKNOWN : run.exit_code != exit_code) {
+    const bool is_ordinary = run.exit_code >= 0 && run.exit_code <= EXIT_UNKNOWN;
+    if (exit_code == EXIT_ANY ? !is_ordinary : run.exit_code != exit_code) {
         fail_msg("pgregent %s: exit code %d, not %d\n%s%s", arguments, (int)run.exit_code, exit_code,
                  run.out.text, run.err.text);
     }

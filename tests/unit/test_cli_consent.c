@@ -132,7 +132,7 @@ static const struct row {
     {"rotate certificates", "", APART, NULL},
 };
 
-#define EACH_ROW(row) for (const struct row *row = rows; (row) < rows + sizeof rows / sizeof rows[0]; (row)++)
+enum { N_ROWS = sizeof rows / sizeof rows[0] };
 
 static void report_backups(struct reconciler_report *report)
 {
@@ -199,8 +199,7 @@ static void test_each_command_acts_as_its_stakes_demand(void **state)
     world->core.record.settings = world->request.spec.settings; /* `node remove` needs valid ones. */
     world->n_changes = 0;
     *healthy = world->core;
-    EACH_ROW(row)
-    {
+    for (const struct row *row = rows; row < rows + N_ROWS; row++) {
         world->core = *healthy;
         open_world(world);
         if (row->prepare != NULL) {
@@ -221,8 +220,7 @@ static void test_each_command_has_its_stakes(void **state)
     *strstr(run.out.text, "\nRun \"") = '\0';
     for (char *line = strtok(run.out.text, "\n"); line != NULL; line = strtok(NULL, "\n")) {
         bool is_listed = !starts_with(line, "  ");
-        EACH_ROW(row)
-        {
+        for (const struct row *row = rows; row < rows + N_ROWS; row++) {
             is_listed |= starts_with(line, PHRASE("  %s  ", row->command));
         }
         if (!is_listed) {

@@ -1,4 +1,4 @@
-"""The dump and the load of docs/restore.md bring a table back whole. test_cluster_restore.py runs the rest of that page."""
+"""The dump and the load of docs/restore.md bring a table back whole. test_cluster_restore.py runs the rest."""
 import pytest
 
 from lab.guides import adapt, blocks

@@ -143,7 +143,7 @@ static void test_a_passphrase_is_taken_as_it_stands(void **state)
 {
     (void)state;
     for (const char *const *odd = ARGUMENTS("\"a b\"", "'a'", "a # b", "\"a\" ; b", "\u201Ca\u201D",
-                                            "a\u00A0", "${SECRET}", "gr\uFFFD\uFFFDe");
+                                            "a\u00A0", "a\u00A0b", "${SECRET}", "gr\uFFFD\uFFFDe");
          *odd != NULL; odd++) {
         const json_t *options = define("/repo", PHRASE("repo1-cipher-pass=%s\n", *odd));
         assert_string_equal(json_text_at(options, "repo1-cipher-pass"), *odd);

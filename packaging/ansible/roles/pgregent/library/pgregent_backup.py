@@ -29,8 +29,9 @@ def ask(module: AnsibleModule, words: list, typed: str = "\n") -> dict:
     code, output, errors = module.run_command(["pgregent", *words, "--json"], data=typed, expand_user_and_vars=False)
     if code != 0:
         module.fail_json(msg=errors.strip(), cmd=["pgregent", *words], rc=code)
-    if errors.strip():  # Such as the options that are left out.
-        module.warn(errors.strip())
+    for line in errors.splitlines():
+        if line.startswith(("warning: ", "Left out ")):
+            module.warn(line.removeprefix("warning: "))
     return json.loads(output)
 
 
