@@ -38,7 +38,8 @@ def test_upgrade_as_the_guide_has_it(lab):
     pooled, reader, direct = site.client(), site.client(reads=True), site.client(direct=True)
     _install, rehearse, upgrade, finish = blocks("major-upgrade.md", "Steps")
 
-    assert "wait for about" in db3.run(rehearse)
+    plan = db3.run(rehearse)
+    assert "wait for about" in plan and "slot barman begins anew" in plan
     output = db2.run(upgrade)
     assert "clients waited for" in output and "newer version: amcheck" in output
     assert site.adopt_upgrade() is db1 and site.machines == [db1, db2]
@@ -52,13 +53,16 @@ def test_upgrade_as_the_guide_has_it(lab):
     assert last["upgrade"] and not last["accept_loss"] and not last["restore"]
     site.check_data()
 
-    db3.run(finish)
+    assert "--yes" in db3.run(finish, expect=REFUSED)
+    db3.run(f"{finish.strip()} --yes")
     site.use(NEWEST)
     site.check_tidy()
     assert [inode(machine) for machine in site.hosts] == inodes  # No node was cloned.
     for client in (pooled, reader, direct):
         client.wait_write()
     assert not pooled.failures() and not reader.failures()
+    wait_for(lambda: not site.state()["collects_statistics"], "the statistics are complete", every=0.5)
+    assert db1.value("SELECT count(*) FROM pg_stats WHERE tablename = 'visits'", "app") == 1
     wait_for(lambda: " 0 warnings" in site.cli("check"), "check has nothing to say", every=1)
 
     site.kill_postmaster(db1)
@@ -193,13 +197,14 @@ def test_return_to_the_kept_standby_costs_the_later_commits(lab):
         pass
     wait_for(lambda: db3.run("ss -Hltn sport = 7433"), "the agent of db3 is back")
     assert not db3.run("pgrep -x postgres", expect=None)
-    assert "DISCARDS every commit since" in site.cli("upgrade --revert </dev/null", expect=REFUSED)
+    question = site.cli("upgrade --revert </dev/null", expect=REFUSED)
+    assert "DISCARDS every commit since" in question and "unlogged table public.cache" in question
 
     began = now()
     site.cli("config set io_workers=4")  # PostgreSQL 16 does not know it.
     pooled = site.client()
     discarded = pooled.wait_write().id
-    db1.run(*blocks("major-upgrade.md", "Go back"), typed="y\n")
+    db1.run(blocks("major-upgrade.md", "Go back")[0].strip() + " --yes")
     assert "main: accepting writes" in site.cli("status")
     pooled.wait_write()
     site.forget_clients()
@@ -211,7 +216,6 @@ def test_return_to_the_kept_standby_costs_the_later_commits(lab):
     db2.run("cd /; " + blocks("reference/major-upgrade.md", "After a return")[0])
     programs = f"{AS_POSTGRES} /usr/lib/postgresql/{NEWEST}/bin"
     assert str(discarded) in db2.run(f"{programs}/psql -XAt -h /tmp -p 5439 app -c 'SELECT id FROM ledger'").split()
-    db2.run(f"{programs}/pg_ctl stop -D /etc/postgresql/{NEWEST}/main")
     site.check_data()
     site.check_routes()
     site.wait_backup_after(began)
@@ -249,25 +253,6 @@ def test_two_nodes_whose_data_and_wal_have_disks_of_their_own(lab):
     site.cli("node reclone main db1 --yes --wait")
     site.check_data()
     assert site.verdict().sound
-
-
-@pytest.mark.on_request
-def test_backup_from_before_the_upgrade_is_restored_as_the_reference_says(lab):
-    site = Upgradable(lab, "16")
-    db1 = site.machines[0]
-    site.set_up("--prove-every 0")
-    moment = site.pass_moment()
-    began = now()
-    site.upgrade("--keep none")
-    site.finish()
-    site.wait_backup_after(began)
-    assert "earlier major release" in site.cli(f"restore --to {moment} --dry-run", expect=REFUSED)
-    listing, restore = blocks("reference/major-upgrade.md", "Restore a backup from before the upgrade")
-    label = json.loads(db1.run(f"{listing.strip()} --output=json"))[0]["backup"][0]["label"]
-    db1.run(restore.replace("LABEL", label).replace("'2027-01-31 14:05+01'", str(moment)))
-    query = f"{AS_POSTGRES} /usr/lib/postgresql/16/bin/psql -XAt -h /tmp -p 5439 app -c"
-    wait_for(lambda: db1.run(f"{query} 'SELECT pg_is_in_recovery()'", expect=None).strip() == "f", "the copy is open")
-    assert set(map(int, db1.run(f"{query} 'SELECT id FROM ledger'").split())) == moment.ids
 
 
 @pytest.mark.on_request

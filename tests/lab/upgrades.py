@@ -13,7 +13,8 @@ from lab.installation import NEWEST
 from lab.machines import Machine
 from lab.waits import NotYet, wait_for
 
-# Most kinds of files: a table with indexes and TOAST, an unlogged one, a sequence, a large object, and a tablespace.
+# Most kinds of files: a table with indexes and TOAST, an unlogged and a partitioned one, a sequence, a large
+# object, and a tablespace.
 SCHEMA = """
 CREATE EXTENSION amcheck;
 CREATE TABLE orders (id serial PRIMARY KEY, note text);
@@ -21,6 +22,9 @@ INSERT INTO orders (note) SELECT repeat(md5(n::text), n % 200) FROM generate_ser
 CREATE INDEX ON orders USING hash (id);
 CREATE UNLOGGED TABLE cache AS SELECT generate_series(1, 1000) AS n;
 CREATE TABLE archive TABLESPACE slow AS SELECT * FROM orders;
+CREATE TABLE visits (n int) PARTITION BY HASH (n);
+CREATE TABLE all_visits PARTITION OF visits FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+INSERT INTO visits SELECT generate_series(1, 100);
 SELECT lo_from_bytea(4242, 'large');
 DELETE FROM orders WHERE id % 7 = 0;
 VACUUM orders;
