@@ -92,7 +92,8 @@ static int confirm_end_of_holds(struct cli *cli, const json_t *plan)
     json_decref(cluster);
     if (*held != '\0') {
         exit_code = confirm_loss(
-            cli, "The new rejoin.on_loss ends the hold of %s. The repair discards what the primary lacks.", held);
+            cli, "The new rejoin.on_loss ends the hold of %s. The repair discards what the primary lacks.",
+            held);
     }
     return exit_code;
 }
@@ -253,10 +254,11 @@ int run_resume(struct cli *cli)
 int run_archive_acknowledge(struct cli *cli)
 {
     const char *cluster = cli->arguments[0];
-    int exit_code = confirm(cli,
-                            "pgregent will stop reporting the gap in the WAL archive of %s. Base backups from "
-                            "before the gap cannot be recovered past it.",
-                            cluster);
+    int exit_code =
+        confirm(cli,
+                "pgregent will stop reporting the gap in the WAL archive of %s. Base backups from "
+                "before the gap cannot be recovered past it.",
+                cluster);
     return exit_code == EXIT_DONE ? change(cli, PHRASE("/v1/clusters/%s/archive/acknowledge", cluster),
                                            "the gap in the WAL archive of %s is no longer reported", cluster)
                                   : exit_code;
@@ -320,6 +322,9 @@ int run_node(struct cli *cli)
     const char *cluster = cli->arguments[1], *node = cli->arguments[2];
     const struct node_verb *verb = NULL;
     char target[256];
+    if (strcmp(cli->arguments[0], "release") == 0 && cli->options[OPTION_UNDO] == NULL) {
+        return release_discarded_data(cli, cluster, node);
+    }
     for (size_t i = 0; i < sizeof node_verbs / sizeof node_verbs[0]; i++) {
         if (strcmp(node_verbs[i].verb, cli->arguments[0]) == 0 &&
             node_verbs[i].is_undo == (cli->options[OPTION_UNDO] != NULL)) {
@@ -329,7 +334,8 @@ int run_node(struct cli *cli)
     if (verb == NULL) {
         return complain_of(
             EXIT_USAGE,
-            PROBLEM(.message = "usage: pgregent node rejoin|reclone|fence|unfence|drain [CLUSTER] NODE",
+            PROBLEM(.message =
+                        "usage: pgregent node rejoin|reclone|fence|unfence|drain|release [CLUSTER] NODE",
                     .detail = cli->options[OPTION_UNDO] == NULL ? "" : "Only drain has the option --undo."));
     }
     (void)snprintf(target, sizeof target, "/v1/clusters/%s/nodes/%s/%s", cluster, node, verb->verb);

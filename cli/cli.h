@@ -72,9 +72,10 @@ enum exit_code {
     X(LISTEN, "listen", "ADDRESS", "the IPv4 address to listen on, or 0.0.0.0 for all; default: 127.0.0.1")  \
     X(URL, "url", "URL", "where the browser finds the page: http://127.0.0.1:PORT, or https://PROXY")        \
     X(NO_BROWSER, "no-browser", "", "only print the address")                                                \
-    X(ACCEPT_LOSS, "accept-loss", "", "go on without the logical slots and subscriptions that would be lost") \
-    X(REVERT, "revert", "", "return to the old release, and discard all commits since the upgrade") \
-    X(FINISH, "finish", "", "delete the old data, and upgrade the standby that was kept") \
+    X(ACCEPT_LOSS, "accept-loss", "",                                                                        \
+      "go on without the logical slots and subscriptions that would be lost")                                \
+    X(REVERT, "revert", "", "return to the old release, and discard all commits since the upgrade")          \
+    X(FINISH, "finish", "", "delete the old data, and upgrade the standby that was kept")                    \
     BACKUP_OPTION_MAP(X)                                                                                     \
     SETUP_OPTION_MAP(X)
 #define X(name, text, value, help) OPTION_##name,
@@ -97,11 +98,11 @@ struct cli {
     char endpoints[ENDPOINTS_MAX][80];
     char ca[192], cert[192], key[192];
     enum output output;
-    bool is_declined;    /* Its input is a no. It may show its plan, but client_call() sends no change. */
-    uint64_t timeout_ms; /* For one answer; 0: as long as it may take. */
-    void *curl;          /* client.c */
+    bool is_declined;      /* Its input is a no. It may show its plan, but client_call() sends no change. */
+    uint64_t timeout_ms;   /* For one answer; 0: as long as it may take. */
+    void *curl;            /* client.c */
     bool learns_endpoints; /* They are from a file, which lacks the controllers that joined later. */
-    unsigned endpoint;   /* The one that answered last. */
+    unsigned endpoint;     /* The one that answered last. */
     /* Optional. Called every few seconds while an answer is awaited. True: the wait for it begins anew. */
     bool (*is_worked_on)(void *data);
     void *worked_on_data;
@@ -315,6 +316,7 @@ int run_start(struct cli *cli);
 int run_pause(struct cli *cli);
 int run_resume(struct cli *cli);
 int run_node(struct cli *cli);
+int release_discarded_data(struct cli *cli, const char *cluster, const char *node);
 int run_controller(struct cli *cli);
 int run_tls(struct cli *cli);
 int run_ui(struct cli *cli);

@@ -290,7 +290,7 @@ const struct command operation_commands[] = {
      .summary = "end a pause"},
     {.name = "node",
      .purpose = PURPOSE_OPERATE,
-     .arguments = "rejoin|reclone|fence|unfence|drain [CLUSTER] NODE",
+     .arguments = "rejoin|reclone|fence|unfence|drain|release [CLUSTER] NODE",
      .least = 2,
      .most = 3,
      .find_omission = omission_in_node,
@@ -304,9 +304,10 @@ const struct command operation_commands[] = {
          "fence    keep clients off it\n"
          "unfence  let clients connect again\n"
          "drain    exclude it from the synchronous set and from promotion, and move its readers away\n"
+         "release  delete the former data that it has kept after a forced failover\n"
          "\n"
          "These run in the background unless you pass --wait. rejoin, reclone and fence ask for confirmation on a terminal.\n"
-         "A script needs --yes for reclone, and for rejoin of a node that is held, fenced or waits for a repair."},
+         "A script needs --yes for reclone and release, and for rejoin of a node that is held, fenced or waits for a repair."},
     {.name = "hooks",
      .purpose = PURPOSE_OPERATE,
      .arguments = "[CLUSTER] [run NAME EVENT | retry NAME]",

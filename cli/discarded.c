@@ -1,4 +1,4 @@
-/* The part of `history` that says what repairs have discarded. */
+/* What repairs have discarded: that part of `history`, and `node release`. */
 #include "cli/cli.h"
 #include "cli/recovery.h"
 
@@ -54,4 +54,26 @@ void show_discarded_writes(const json_t *recovery, bool omits_empty)
         show_member(report, "wal_error", "WAL not kept");
         show_relations(report);
     }
+}
+
+int release_discarded_data(struct cli *cli, const char *cluster, const char *node)
+{
+    json_t *answer = NULL;
+    int exit_code = confirm_loss(
+        cli, "This deletes the former data that %s keeps, with the commits that a failover has discarded.",
+        node);
+    if (exit_code == EXIT_DONE) {
+        exit_code = ask(cli, &answer, "", "/v1/clusters/%s/discarded/delete?node=%s", cluster, node);
+    }
+    if (exit_code == EXIT_DONE && !print_answer(cli, answer)) {
+        const json_t *released = json_object_get(answer, "released");
+        JSON_EACH (item, released) {
+            say("%s is deleting %s\n", node, text_of(item, "path"));
+        }
+        if (json_array_size(released) == 0) {
+            say("%s keeps no data from before a repair\n", node);
+        }
+    }
+    json_decref(answer);
+    return exit_code;
 }

@@ -111,7 +111,8 @@ static void test_wrong_usage_is_told_before_anything_is_asked(void **state)
         {"switchover main --tow pg2", "--tow"},
         {"switchover Main", "\"Main\" is not a name"},
         {"pause main", "--reason TEXT is missing"},
-        {"node break main pg1", "usage: pgregent node rejoin|reclone|fence|unfence|drain [CLUSTER] NODE"},
+        {"node break main pg1",
+         "usage: pgregent node rejoin|reclone|fence|unfence|drain|release [CLUSTER] NODE"},
         {"apply -f /nowhere", "/nowhere: No such file or directory"},
         {"status --output xml", "output: expected text or json, not \"xml\""},
         {"status --timeout 5", "timeout: expected a duration such as 30s, not \"5\""},
@@ -470,9 +471,10 @@ static void test_status_reads_an_older_controller(void **state)
         "\"failover_ready\": {\"ready\": true, \"reason\": \"yes, unless\"},"
         "\"nodes\": [{\"name\": \"pg1\", \"role\": \"primary\", \"health\": \"up\"}]}";
     pgregent(world, EXIT_DONE, "status main");
-    expect_text(run.out.text, "main: may not be accepting writes: a controller of release 0.1.0 does not test that\n"
-                              "protected: yes, each commit waits for 1 standby\n"
-                              "can fail over now: yes, unless\n");
+    expect_text(run.out.text,
+                "main: may not be accepting writes: a controller of release 0.1.0 does not test that\n"
+                "protected: yes, each commit waits for 1 standby\n"
+                "can fail over now: yes, unless\n");
     expect_text(run.out.text, "warning: paused: x\n");
 }
 
@@ -776,7 +778,8 @@ static void test_a_restart_that_is_not_confirmed_stays_a_plan(void **state)
 {
     struct world *world = *state;
     world->code = ERR_OK;
-    world->text = "{\"plan\": \"pg1.1\", \"steps\": [{\"node\": \"pg2\", \"role\": \"standby\"}], \"warnings\": [\"w\"]}";
+    world->text =
+        "{\"plan\": \"pg1.1\", \"steps\": [{\"node\": \"pg2\", \"role\": \"standby\"}], \"warnings\": [\"w\"]}";
     pgregent_on_terminal(world, "NO_COLOR=1", "n\n", EXIT_REFUSED, "restart main --node pg2 --pending");
     expect_text(run.out.text, "1. standby pg2\r\nwarning: w");
     assert_int_equal(world->request.kind, REQUEST_RESTART);

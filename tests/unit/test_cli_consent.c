@@ -113,6 +113,7 @@ static const struct row {
 
     {"failover", "--accept-data-loss", LOSES, stop_primary},
     {"node", "reclone pg2", LOSES, NULL},
+    {"node", "release pg2", LOSES, NULL},
     {"node", "rejoin pg2", LOSES, hold_standby},
     {"apply", "-f main.yaml", LOSES, hold_standby},
     {"forget", "", LOSES, NULL},
