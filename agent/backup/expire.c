@@ -8,27 +8,14 @@
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/survey.h"
 #include "agent/backup/task.h"
+#include "agent/deletion/deletion.h"
 #include "agent/postmaster.h"
 #include "base/clock.h"
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "base/problem_json.h"
-#include "cluster/repository_options.h"
 
 enum { BALLAST_BYTES = 32 << 20, DAY_MS = 86400000 };
-
-/* Has the operator asked for backups to expire, here and now? `backup setup` stores no retention of its own for a repository
- * that has backups. The leader says "keeps_all" in the days after a restore. */
-static bool may_expire(const struct job *job, const struct repository *repository)
-{
-    const json_t *options = json_object_get(repository->definition, "options"),
-                 *more = json_object_get(repository->definition, "more");
-    const char *automatic = json_object_get(more, "backup:expire-auto") != NULL
-                                ? json_text_at(more, "backup:expire-auto")
-                                : json_text_at(options, "expire-auto");
-    return options_have_retention(options) && !json_flag_at(job->arguments, "keeps_all") &&
-           !(strcmp(automatic, "n") == 0 && json_text_is(job->arguments, "kind", "backup"));
-}
 
 static bool is_sound(const struct job *job, const struct backup *backup)
 {
@@ -69,7 +56,8 @@ static struct cover find_cover(const struct job *job, const struct survey *surve
 
 static bool keeps_all(const struct job *job, const struct survey *survey, struct cover cover)
 {
-    return !may_expire(job, &survey->repository) || (cover.oldest == NULL && cover.n_sound < cover.n_full);
+    return !deletion_allows_expiry(job, survey->repository.definition) ||
+           (cover.oldest == NULL && cover.n_sound < cover.n_full);
 }
 
 static bool run_expire(struct job *job, const struct survey *survey, struct cover cover,

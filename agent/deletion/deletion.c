@@ -8,6 +8,7 @@
 #include "base/json_each.h"
 #include "base/json_stream.h"
 #include "cluster/repository.h"
+#include "cluster/repository_options.h"
 #include "cluster/upgrade.h"
 
 static void add_releases(const struct job *job, struct live_data *live)
@@ -76,4 +77,17 @@ void deletion_remove_directory(struct job *job, const char *directory)
         deletion_remove(job, &live, directory);
         live_data_release(&live);
     }
+}
+
+/* `backup setup` stores no retention of its own for a repository that has backups. The leader says "keeps_all" in the days
+ * after a restore. */
+bool deletion_allows_expiry(const struct job *job, const json_t *definition)
+{
+    const json_t *options = json_object_get(definition, "options"),
+                 *more = json_object_get(definition, "more");
+    const char *automatic = json_object_get(more, "backup:expire-auto") != NULL
+                                ? json_text_at(more, "backup:expire-auto")
+                                : json_text_at(options, "expire-auto");
+    return options_have_retention(options) && !json_flag_at(job->arguments, "keeps_all") &&
+           !(strcmp(automatic, "n") == 0 && json_text_is(job->arguments, "kind", "backup"));
 }

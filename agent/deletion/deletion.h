@@ -21,4 +21,7 @@ void deletion_remove_unless_live(struct job *job, const struct live_data *live, 
 /* All of it, for the whole of a data @directory. */
 void deletion_remove_directory(struct job *job, const char *directory);
 
+/* Has the operator asked for the backups of the repository with this @definition to expire, and may they now? */
+bool deletion_allows_expiry(const struct job *job, const json_t *definition);
+
 #endif

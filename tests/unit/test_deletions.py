@@ -58,6 +58,11 @@ class Deletions(unittest.TestCase):
                 found[str(source.relative_to(ROOT))] = len(DELETION.findall(source.read_text()))
         self.assertEqual(dict(+found), {name: count for name, (count, _) in ALLOWED.items()})
 
+    def test_backups_expire_in_one_place(self):
+        callers = [source.name for source in (ROOT / "agent").rglob("*.c") if '"expire"' in source.read_text()]
+        self.assertEqual(callers, ["expire.c"])
+        self.assertIn("deletion_allows_expiry(", (ROOT / "agent/backup/expire.c").read_text())
+
 
 if __name__ == "__main__":
     unittest.main()
