@@ -47,9 +47,9 @@ AREAS = {
         """hooks/* systems/test_p* test_drivers test_fips test_many_clients test_pooled_route test_reads test_steering
         guides/test_load_balancer_guide guides/test_read_replicas_guide"""),
     "repair": Area(
-        "agent agent/server/* agent/repair/* agent/discarded/* agent/worker/* hooks/scripts/ssh-node*",
-        """hooks/test_node* test_discarded test_join_clone test_progress test_repair_at_size test_skipped_checkpoint
-        guides/test_repair_guide"""),
+        "agent agent/server/* agent/repair/* agent/deletion/* agent/discarded/* agent/worker/* hooks/scripts/ssh-node*",
+        """hooks/test_node* test_discarded test_join_clone test_progress test_repair_at_size test_repair_safety
+        test_skipped_checkpoint test_verification guides/test_repair_guide"""),
     "slots and archive": Area(
         "agent/wal/* controller/reconcilers/slots/* controller/reconcilers/archive/*",
         "systems/test_archive_* test_catch_up* test_cdc test_slots guides/test_cdc_guide"),
