@@ -1,4 +1,4 @@
-"""What an old primary has committed beyond the fork is reported, kept, and held on request."""
+"""What an old primary has committed beyond the fork is reported, and is set aside or held if it may count."""
 import contextlib
 import datetime
 import pathlib
@@ -184,6 +184,27 @@ def test_a_node_with_acknowledged_commits_is_held_until_an_operator_releases_it(
     assert [(it["commits"], it["held"]) for it in after_failover if it["node"] == old.name] == [(len(lost) + 1, False)]
     assert [it["commits"] for it in after_switchover] == [0]
     assert list(pathlib.Path(report["wal_directory"]).iterdir())
+
+
+def test_the_only_copy_of_commits_is_set_aside_although_the_worker_dies_meanwhile(site):
+    old = site.specify(acks=1, on_loss="repair")
+    agent = site.group.agents[old.name]
+    agent.kill()
+    with site.losing(old):
+        old.sql("SET synchronous_commit = local; CREATE TABLE last_rows AS SELECT 7 AS n", dbname="app")
+        site.group.cli("failover", CLUSTER, "--accept-data-loss", "--yes")
+    agent.start(failpoint="aside.moved_out:crash")
+    site.wait_whole()
+    assert "failpoint name=aside.moved_out" in agent.log
+
+    [kept] = wait_for(lambda: site.group.status()["kept_data"], "the data is listed", every=0.1)
+    assert kept["node"] == old.name and kept["path"] in site.text("status", CLUSTER)
+    rows = subprocess.run([postgres.program("postgres"), "--single", "-D", kept["path"], "app"], text=True, check=True,
+                          input="TABLE last_rows", capture_output=True, user=pathlib.Path(kept["path"]).owner()).stdout
+    assert 'n = "7"' in rows
+    site.group.cli("node", "release", CLUSTER, old.name, "--yes")
+    wait_for(lambda: not site.group.status()["kept_data"], "it is deleted", every=0.1)
+    assert not pathlib.Path(kept["path"]).exists()
 
 
 @pytest.mark.on_request

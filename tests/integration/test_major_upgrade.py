@@ -6,7 +6,7 @@ import yaml
 
 from lab import postgres
 from lab.backups import AS_POSTGRES, REFUSED, now, read_ledger
-from lab.guides import blocks
+from lab.guides import blocks, on_terminal
 from lab.installation import NEWEST, TOKEN
 from lab.machines import Machine, MachineWithDisk
 from lab.upgrades import CONTENTS, Upgradable
@@ -54,7 +54,7 @@ def test_upgrade_as_the_guide_has_it(lab):
     site.check_data()
 
     assert "--yes" in db3.run(finish, expect=REFUSED)
-    db3.run(f"{finish.strip()} --yes")
+    db3.run(on_terminal(finish), typed="y\n")
     site.use(NEWEST)
     site.check_tidy()
     assert [inode(machine) for machine in site.hosts] == inodes  # No node was cloned.
@@ -204,7 +204,7 @@ def test_return_to_the_kept_standby_costs_the_later_commits(lab):
     site.cli("config set io_workers=4")  # PostgreSQL 16 does not know it.
     pooled = site.client()
     discarded = pooled.wait_write().id
-    db1.run(blocks("major-upgrade.md", "Go back")[0].strip() + " --yes")
+    db1.run(on_terminal(*blocks("major-upgrade.md", "Go back")), typed="y\n")
     assert "main: accepting writes" in site.cli("status")
     pooled.wait_write()
     site.forget_clients()

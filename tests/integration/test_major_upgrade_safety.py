@@ -87,8 +87,8 @@ def test_a_loss_after_the_plan_stops_the_upgrade_and_finish_deletes_only_the_old
     site = make_site(lab)
     db1, db2, _ = site.machines
     old = db1.data
-    api = "curl -sSf -X POST --cacert ca.crt --cert operator.crt --key operator.key https://10.0.0.11:7432/v1/clusters"
-    db1.run(f"cd /etc/pgregent/tls; {api}/main/upgrade?to={NEWEST}")
+    db1.run("cd /etc/pgregent/tls; curl -sSf -X POST --noproxy '*' --cacert ca.crt --cert operator.crt"
+            f" --key operator.key https://{db1.address}:7432/v1/clusters/main/upgrade?to={NEWEST}")
     site.wait_end("ready")
     db2.sql("SELECT pg_create_physical_replication_slot('newcomer')")
     assert "would also lose the physical replication slot newcomer on db2" in site.cli("upgrade --yes", expect=REFUSED)

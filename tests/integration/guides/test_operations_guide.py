@@ -154,6 +154,18 @@ def force_a_failover(site, client):
     check_output(report, db2.run(history))
     assert (db2.name, lost.id) in check(client.stop(), db2).lost
 
+    read, release = blocks("operations.md", "Copy the lost rows")
+    kept = {each["node"]: each["path"] for each in db2.status()["kept_data"]}
+    assert kept["db1"] in db2.run("pgregent status")
+    dumped = db1.run("cd /tmp; " + re.sub("(?m)^OLD=.*", f"OLD={kept['db1']}", read) + "\ncat ledger.sql")
+    assert re.search(rf"^{lost.id}\b", dumped, re.MULTILINE)
+    db2.run("pgregent restore --release --yes")
+    db1.run(on_terminal(release), typed="y\n")
+    wait_for(lambda: [each["node"] for each in db2.status()["kept_data"]] == ["db3"], "only db1's is gone", every=0.5)
+    assert not db1.path(kept["db1"]).exists()
+    db3.run("pgregent node release db3 --yes")
+    wait_for(lambda: not db2.status()["kept_data"], "db3's is gone too", every=0.5)
+
 
 def unblock_a_failover(site, client):
     db1, db2, db3 = site.machines
