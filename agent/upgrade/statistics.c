@@ -20,7 +20,7 @@
 #define TABLES_SQL                                                                                                 \
     "SELECT oid::regclass, oid FROM pg_class AS c WHERE oid >= 16384 AND relpersistence <> 't' AND relispopulated" \
     " AND (relkind IN ('r', 'm', 'p') OR relkind = 'f' AND oid = ANY ('{%s}')) AND (%s)"                           \
-    " ORDER BY relispartition, relkind <> 'p', oid"
+    " ORDER BY relispartition, relkind <> 'p', c.oid"
 #define LACKS_STATISTICS_SQL                                                                                 \
     "reltuples <> 0 AND NOT EXISTS (SELECT FROM pg_statistic WHERE starelid = c.oid)"                        \
     " AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND attstattarget IS DISTINCT FROM 0)"

@@ -45,7 +45,7 @@ static void step(void *self, const struct core *core)
         job_save(&runner->job, STATISTICS_MEMO, json_pack("{s:I}", "id", (json_int_t)state.id));
     } else if (runner->has_result) {
         runner->failures++;
-        runner_say(runner, "%s", runner->failures > 1 ? runner->job.problem.message : "");
+        runner_say(runner, "%s", runner->failures > 1 ? DESCRIBE(&runner->job.problem) : "");
         runner_retry_after(runner, runner->failures <= QUICK_RETRIES ? FIRST_RETRY_MS : LATER_RETRY_MS);
     } else if (!record_is_unsettled(&core->record) && !core->record.paused) {
         calls_start(&upgrade->statistics_calls, &runner->job, &state, NODE_BIT(core->record.primary),
