@@ -122,6 +122,8 @@ static const struct row {
     {"restore", "--confirm", LOSES, NULL},
     {"restore", "--to latest --in-place", LOSES, NULL},
     {"restore", "--release", LOSES, NULL},
+    {"upgrade", "--revert", LOSES, NULL},
+    {"upgrade", "--finish", LOSES, NULL},
 
     {"ui", "", APART, NULL},
     {"init", "", APART, NULL},
@@ -139,6 +141,8 @@ static void report_backups(struct reconciler_report *report)
 {
     (void)json_object_update_new(report->members, json_pack("{s:{}, s:{s:i, s:s, s:s}}", "backups", "restore",
                                                             "id", 1, "state", "ready", "target", "latest"));
+    (void)json_object_set_new(report->members, "upgrade",
+                              json_pack("{s:s, s:{s:s}}", "state", "upgraded", "roles", "pg3", "kept"));
 }
 
 static void open_world(struct world *world)
