@@ -89,7 +89,10 @@ def test_an_option_that_the_last_release_has_stored_thins_no_clone(lab):
 
     for machine in site.machines:
         machine.upgrade_pgregent()
-    site.wait_healthy(can_fail_over=True)
+    assert "stays at that time all year" in site.cli("backup setup --at '03:30 Europe/Berlin' --dry-run")
+    for machine in site.machines:
+        machine.run("systemctl restart pgregent-agent pgregentd")
+        site.wait_healthy(can_fail_over=True)
     wait_for(lambda: "db-exclude" not in db3.path(CONFIG).read_text(), "the configuration is rewritten", every=0.3)
     assert "Leave out db-exclude" in site.cli("backup setup --dry-run")
     assert all(site.status()["backups"][key] == before[key] for key in ("repository_id", "at", "retention"))
