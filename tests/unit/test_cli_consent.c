@@ -122,6 +122,7 @@ static const struct row {
     {"restore", "--confirm", LOSES, NULL},
     {"restore", "--to latest --in-place", LOSES, NULL},
     {"restore", "--release", LOSES, NULL},
+    {"upgrade", "--to 18 --accept-loss", LOSES, NULL},
     {"upgrade", "--revert", LOSES, NULL},
     {"upgrade", "--finish", LOSES, NULL},
 
