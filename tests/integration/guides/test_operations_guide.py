@@ -157,7 +157,7 @@ def force_a_failover(site, client):
     read, release = blocks("operations.md", "Copy the lost rows")
     kept = {each["node"]: each["path"] for each in db2.status()["kept_data"]}
     assert kept["db1"] in db2.run("pgregent status")
-    dumped = db1.run("cd /tmp; " + re.sub("(?m)^OLD=.*", f"OLD={kept['db1']}", read) + "\ncat ledger.sql")
+    dumped = db1.run("cd /tmp; " + re.sub("(?m)^OLD=.*", f"OLD={kept['db1']}", read) + "\ncat ledger.csv")
     assert re.search(rf"^{lost.id}\b", dumped, re.MULTILINE)
     db2.run("pgregent restore --release --yes")
     db1.run(on_terminal(release), typed="y\n")
