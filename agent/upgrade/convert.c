@@ -70,7 +70,7 @@ struct verdict {
 static void end_warning(struct job *job, struct verdict *verdict)
 {
     if (*verdict->warning != '\0') {
-        losses_warn(job, verdict->warning);
+        upgrade_warn(job, verdict->warning);
     }
     *verdict->warning = '\0';
 }

@@ -63,6 +63,8 @@ void side_switch(struct job *job, const char *side);
 
 /* @hint may be NULL. */
 _Noreturn void upgrade_refuse(struct job *job, const char *message, const char *detail, const char *hint);
+/* Logs a warning, and adds it to any "warnings" in the job's result. */
+void upgrade_warn(struct job *job, const char *text);
 bool upgrade_is_abandoned(struct job *job, void *data); /* For program.should_stop. */
 /* Runs a program for as long as the leader waits, and refuses with @failure and its last lines unless it succeeds. */
 void upgrade_run(struct job *job, struct program *program, const char *failure);
@@ -85,8 +87,6 @@ json_t *losses_list_of_return(struct job *job);
 json_t *losses_shorten(json_t *list);
 /* Refuses unless the state has all that losses_list() finds now. */
 void losses_require_named(struct job *job);
-/* These log a warning, and add it to any "warnings" in the job's result. */
-void losses_warn(struct job *job, const char *text);
 void losses_warn_of_primary(struct job *job);
 
 /* --- statistics.c */

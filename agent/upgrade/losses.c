@@ -129,20 +129,6 @@ json_t *losses_list_of_return(struct job *job)
 
 /* --- Warnings */
 
-void losses_warn(struct job *job, const char *text)
-{
-    json_t *warnings = json_object_get(job->result, "warnings"), *warning = json_printable(text);
-    bool is_known = false;
-    JSON_EACH (other, warnings) {
-        is_known |= json_equal(other, warning) != 0;
-    }
-    if (!is_known) {
-        job_say(job, "%s", text);
-        (void)json_array_append(warnings, warning);
-    }
-    json_decref(warning);
-}
-
 void losses_warn_of_primary(struct job *job)
 {
     json_t *warnings = json_array();
@@ -156,7 +142,7 @@ void losses_warn_of_primary(struct job *job)
              "SELECT 'The commit timestamps of earlier transactions are not carried over.'"
              " WHERE current_setting('track_commit_timestamp')::bool");
     JSON_EACH (warning, warnings) {
-        losses_warn(job, json_string_value(warning));
+        upgrade_warn(job, json_string_value(warning));
     }
     json_decref(warnings);
 }

@@ -11,6 +11,7 @@
 #include "agent/upgrade/internal.h"
 #include "agent/worker/local.h"
 #include "agent/worker/root.h"
+#include "base/json_each.h"
 #include "base/pg_blocking.h"
 #include "base/problem_json.h"
 
@@ -168,11 +169,25 @@ bool upgrade_is_abandoned(struct job *job, void *data)
     return job_is_abandoned();
 }
 
+void upgrade_warn(struct job *job, const char *text)
+{
+    json_t *warnings = json_object_get(job->result, "warnings"), *warning = json_printable(text);
+    bool is_known = false;
+    JSON_EACH (other, warnings) {
+        is_known |= json_equal(other, warning) != 0;
+    }
+    if (!is_known) {
+        job_say(job, "%s", text);
+        (void)json_array_append(warnings, warning);
+    }
+    json_decref(warning);
+}
+
 static bool pass_warning_on(struct job *job, void *data, const char *line)
 {
     const char *warning = strcasestr(line, "warning:");
     if (warning != NULL) {
-        losses_warn(job, PHRASE("%s: %s", (const char *)data, warning));
+        upgrade_warn(job, PHRASE("%s: %s", (const char *)data, warning));
     }
     return false;
 }

@@ -1,4 +1,5 @@
 /* `backup setup` and `backup off`. Each step can be repeated, so running the command again continues it. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -111,7 +112,7 @@ static void show_plan(const struct cli *cli, FILE *out, const json_t *plan)
            is_set(plan, "needs_restart") ? "Restart the servers one at a time, to turn archive_mode on."
                                          : "No server is restarted.");
     show_schedule(cli, out, plan);
-    if (strcmp(text_of(plan, "retention"), PHRASE("%d days", KEEP_ALL_DAYS)) == 0) {
+    if (strtol(text_of(plan, "retention"), NULL, 10) >= KEEP_ALL_DAYS) {
         say_in(out, COLOR_NONE,
                "  - Keep every full backup and all WAL, until you choose a retention with --keep.\n");
     } else {

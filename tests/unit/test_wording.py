@@ -24,7 +24,8 @@ NOT_OURS = {
         "command line", "configuration file", "environment variable", "io worker",
         "too many c", "out of shared memory", "global", "no recovery target", "symbolic link", "pg_tblspc"],
     "its tools": ["error: ", "could not fetch", " on timeline ", ": need to copy ", "shut down", "CREATE ",
-                  "in archive recovery", "is not a directory", "diverged at WAL location ", "out of memory"],
+                  "in archive recovery", "is not a directory", "diverged at WAL location ", "out of memory",
+                  " warning", "pg_ctl "],
     "libpq": [
         "connection to server", " failed: ", "failed:", "channel binding", "no password supplied", "password",
         "Connection refused", "unexpected", "certificate"],

@@ -679,7 +679,15 @@ paths:
       x-certificate-role: operator
       parameters:
         - *cluster
-        - {name: node, in: query, required: true, schema: {type: string}, description: The node that keeps it.}
+        - {name: node, in: query, schema: {type: string}}
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                node: {type: string, description: The node that keeps it. It is required.}
       responses:
         "200":
           description: What is being deleted.
