@@ -65,7 +65,7 @@ static bool run_vacuumdb(struct job *job, const char *mode, const char *option)
     char host[PATH_MAX];
     (void)postmaster_read(job->data, &postmaster);
     struct program program = {
-        .arguments = ARGUMENTS("env", "PGOPTIONS=" PG_OWN_OPTIONS, TEXT("%s/vacuumdb", job->bin), "--all",
+        .arguments = ARGUMENTS("env", TEXT("PGOPTIONS=%s", PG_OWN_OPTIONS), TEXT("%s/vacuumdb", job->bin), "--all",
                                "--quiet", "--jobs=2", "--host", postmaster_host(&postmaster, job->data, host),
                                "--port", TEXT("%u", postmaster.port), mode, option),
         .is_apart = true,

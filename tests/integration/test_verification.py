@@ -65,6 +65,13 @@ def is_stopped(pid):
         return file.read().rpartition(")")[2].split()[0] == "T"
 
 
+def restart_unverified(standby):
+    standby.stop()
+    with (standby.data / "postgresql.auto.conf").open("a", encoding="utf-8") as file:
+        file.write("pgregent.unverified = 'its new files have yet to be verified'\n")
+    standby.start()
+
+
 @pytest.fixture(name="site", scope="module")
 def fixture_site():
     with Lab() as lab:
@@ -103,10 +110,7 @@ def test_a_damaged_copy_is_made_again(site, finding):
 def test_a_node_is_not_promoted_before_its_check_which_outlasts_the_worker(site):
     _, standby, _ = site.roles()
     agent, since = site.arm(standby, "verification.begun")
-    standby.stop()
-    with (standby.data / "postgresql.auto.conf").open("a", encoding="utf-8") as file:
-        file.write("pgregent.unverified = 'its new files have yet to be verified'\n")
-    standby.start()
+    restart_unverified(standby)
     site.wait_stopped(agent, since)
     wait_for(lambda: site.node(standby)["unverified"] and site.node(standby)["streaming"], "it streams", every=0.1)
     assert "node_unverified" in str(site.group.status()["problems"])
@@ -126,9 +130,16 @@ def test_what_the_primary_lacks_too_keeps_no_node_out(site):
     gone = primary.value("SELECT pg_relation_filepath('gone')", dbname="app")
     oid = primary.value("SELECT oid FROM pg_database WHERE datname = 'broken'")
     primary.sql("CHECKPOINT")
-    (primary.data / gone).unlink()
-    (primary.data / f"base/{oid}/pg_filenode.map").write_bytes(bytes(1024))
-    site.group.cli("node", "reclone", CLUSTER, standby.name, "--yes", "--wait")
+    written = primary.value("SELECT pg_current_wal_lsn()")
+    wait_for(lambda: standby.value(f"SELECT pg_last_wal_replay_lsn() >= '{written}'"), "the standby has both")
+    standby.sql("CHECKPOINT")
+    for server in primary, standby:
+        (server.data / gone).unlink()
+        (server.data / f"base/{oid}/pg_filenode.map").write_bytes(bytes(1024))
+    agent = site.group.agents[standby.name]
+    since = len(agent.log)
+    restart_unverified(standby)
+    wait_for(lambda: "verified its files" in agent.log[since:], "the check has passed", timeout=60, every=0.1)
     site.check_sound(standby)
     primary.sql("DROP DATABASE broken")
     primary.sql("DROP TABLE gone", dbname="app")

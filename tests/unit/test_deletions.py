@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A data directory or a copy of one is deleted only through the guard (agent/deletion/deletion.h).
 
-So each other recursive deletion is listed here. Before you add one, make sure that its target can hold no server's files.
+So each other recursive deletion is listed here. Before you add one, make sure that its target holds no server's files.
 """
 import re
 import unittest
