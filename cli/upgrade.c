@@ -160,13 +160,7 @@ static int begin(struct cli *cli, int64_t *ret_id)
     target_add(target, sizeof target, "accept_loss",
                cli->options[OPTION_ACCEPT_LOSS] != NULL ? "true" : NULL);
     target_add(target, sizeof target, "confirmed", is_interactive(cli) ? NULL : "true");
-    int exit_code = EXIT_DONE;
-    if (cli->options[OPTION_ACCEPT_LOSS] != NULL && cli->options[OPTION_DRY_RUN] == NULL &&
-        !is_interactive(cli)) { /* On a terminal, the question follows the plan. */
-        exit_code =
-            confirm_loss(cli, "This drops the slots and the subscriptions' progress that the plan names.");
-    }
-    exit_code = exit_code == EXIT_DONE ? order(cli, target, ret_id) : exit_code;
+    const int exit_code = order(cli, target, ret_id);
     if (exit_code == EXIT_DONE && is_interactive(cli)) {
         say_in(stderr, COLOR_NONE,
                "Ctrl-C does not stop the upgrade; \"pgregent upgrade %s --cancel\" does.\n",

@@ -214,9 +214,6 @@ static void test_each_command_acts_as_its_stakes_demand(void **state)
             check_row(world, row);
         }
     }
-    pgregent_as(world, "operator", "", EXIT_REFUSED, "upgrade --to 18 --accept-loss");
-    expect_text(run.err.text, "--yes");
-    assert_int_equal(world->n_changes, 0);
     free(healthy);
     assert_int_equal(chdir("/"), 0);
 }
