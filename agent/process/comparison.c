@@ -268,7 +268,7 @@ static void compare(uint64_t now)
     }
     if (has_news) {
         text_append(comparison.sql, SQL_SIZE,
-                    " 0 FROM (SELECT lsn, left(pg_walfile_name(lsn), 8) AS timeline"
+                    " 0 FROM (SELECT lsn, left(pg_walfile_name(lsn), 8) COLLATE \"C\" AS timeline"
                     " FROM pg_current_wal_flush_lsn() AS lsn) AS own");
         comparison.is_busy = comparison.asker.is_probe = true;
         comparison.compared_ms = now;
