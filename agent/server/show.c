@@ -6,7 +6,7 @@ int server_run_postgres(struct job *job, const char *const *first, const char *c
                         struct program *ret_program)
 {
     struct names arguments = {0};
-    names_add(&arguments, TEXT("%s/postgres", job->bin));
+    names_add(&arguments, TEXT("%s/postgres", *job->own_bin != '\0' ? job->own_bin : job->bin));
     options_add(&arguments, first);
     options_add_last(job->config, job->data, &arguments);
     options_add(&arguments, last);

@@ -47,6 +47,8 @@ struct job {
     char place[PATH_MAX]; /* Where the server's files are: @data, or below @work; "" if there are none. */
     char bin[PATH_MAX];
     unsigned version; /* 15; 0 if there are no files. */
+    char own_bin
+        [PATH_MAX]; /* The server's, while the last two are those of a copy of another release. Or "". */
 
     bool has_awaited_clone; /* Another worker was making the same clone when this one began. */
     bool backs_off;         /* A failure from now on has cost the primary a base backup (backoff.h). */
