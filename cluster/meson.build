@@ -19,8 +19,8 @@ policy = static_library('policy', 'hba.c', 'lockout.c', 'policy.c', 'pool_settin
   'way_back.c', dependencies: [declaration_dep, net_dep, pg_dep])
 policy_dep = declare_dependency(link_with: policy, dependencies: [declaration_dep, net_dep, pg_dep])
 
-repository = static_library('repository', 'repository.c', 'repository_file.c', 'repository_options.c', 'promotion.c',
-  'schedule_zone.c', dependencies: net_dep)
+repository = static_library('repository', 'branch.c', 'repository.c', 'repository_file.c', 'repository_options.c',
+  'promotion.c', 'schedule_zone.c', dependencies: net_dep)
 repository_dep = declare_dependency(link_with: repository, dependencies: net_dep)
 
 # What the agent and the set-up commands both check of a server's files.

@@ -30,10 +30,15 @@
  *            and knows more about the last one, it only returns that as "completed".
  *   final    On the primary that a restore has stopped: the result has the "lsn" before which all its commits lie.
  *   salvage  Archives what that primary could not, from the kept data.
+ *   branch   On the primary: goes on in a new branch (cluster/branch.h), if the repository still has another future, or if
+ *            the node is in an earlier branch than the cluster.
+ *   follow   On a node that has the primary's history: uses the "branch", and ends the embargo.
+ *   check_future   The agent's own, during a primary's embargo (agent/repository/embargo.h).
  *
  * With each goes "own", what the leader knows of the cluster's repository: its "location" and "stanza"; "timelines", the
  * names of the promotions; "archived_lsn", up to which the primary has archived, and whether it still "is_archiving";
- * "damaged" files; and the last survey's "gap" and "surveyed_lsn".
+ * "damaged" files; the last survey's "gap" and "surveyed_lsn"; the "branch" and its "grafts"; whether archiving "is_failing";
+ * and "parted_ms", since when the primary has another history than that branch.
  *
  * The verb `restore` puts the copy of the task "id" in the place of the node's data, and starts it fenced. With
  * "surrenders", it makes the node's data the start of that copy instead.
@@ -41,6 +46,8 @@
  * The result of `status` has this member. Each slot holds one task, whose "state" is "running", "done", "failed" or
  * "interrupted". "is_outdated" means that `use` is needed again, as after a major upgrade has changed the data directory.
  * "bad_page" has the "file" and the "page" whose checksum a backup on this node has found to be wrong.
+ * "branch" is the one in use. An "embargo" has a "finding", its "detail" and "since_ms", or the "problem" of the last check, or
+ * neither yet.
  *
  *     "backup": {"repository": "ID", "kept": ["/var/lib/…/before-restore-…"],
  *                "tasks": {"work": {"id": 7, "kind": "backup", "state": "running", "phase": "copying", "percent": 40}}} */
@@ -54,6 +61,10 @@
 #define AGENT_BACKUP     "backup"
 #define AGENT_RESTORE    "restore"
 #define AGENT_REPOSITORY "repository"
+
+#define FINDING_OTHER_WAL "other_wal" /* Under a name that this server has used, or will use. */
+#define FINDING_LATER_TIMELINE                                                                               \
+    "later_timeline" /* And nothing else, as a former primary finds after a failover. */
 
 #define SLOT_WORK   "work"   /* A backup, or a survey that "expires". Below "format" 5, also the next two. */
 #define SLOT_PROOF  "proof"  /* A test restore */

@@ -6,11 +6,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/backup/future.h"
+#include "agent/backup/other_release.h"
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/scratch.h"
 #include "agent/backup/task.h"
 #include "agent/data/aside.h"
 #include "agent/data/places.h"
+#include "agent/repository/embargo.h"
 #include "agent/server/server.h"
 #include "agent/worker/local.h"
 #include "base/clock.h"
@@ -20,7 +23,7 @@
 
 #define TOKEN_PATH(repository) TEXT("%s/.pgregent-test", (repository)->location)
 
-enum { LOOK_EVERY_MS = 50, BACKLOG_MS = 10000 };
+enum { LOOK_EVERY_MS = 50, BACKLOG_MS = 10000, EMBARGO_MS = 60000 };
 
 /* --- Setting a repository up */
 
@@ -114,7 +117,7 @@ static void test(struct job *job)
     (void)json_object_update_new(
         job->result,
         json_pack("{s:b, s:o, s:o*}", "has_backups",
-                  survey.catalog.n_backups > 0 || survey.catalog.has_earlier, "left_out",
+                  json_array_size(json_object_get(json_array_get(survey.info, 0), "backup")) > 0, "left_out",
                   store_list_left_out(&survey.repository), "expiring_backups",
                   json_flag_at(job->arguments, "foresees") ? expire_foresee(job, &survey) : NULL));
     (void)json_object_set_new(
@@ -126,6 +129,9 @@ static void test(struct job *job)
 static void create(struct job *job)
 {
     struct repository repository;
+    if (json_flag_at(job->arguments, "upgrades")) {
+        stanza_end_release(job);
+    }
     store_open_repository(job, &repository);
     pgbackrest_run(
         job, &repository,
@@ -199,6 +205,8 @@ static void mark(struct job *job)
     json_t *result = json_pack("{s:s, s:I}", "lsn", PQgetvalue(commit, 0, 0), "time_ms",
                                (json_int_t)strtoll(PQgetvalue(commit, 0, 1), NULL, 10));
     job->result = await_segment(job, PQgetvalue(segment, 0, 0), n_archived, result);
+    (void)json_object_set_new(job->result, "branch",
+                              json_string(embargo_read_branch(job->config, (char[ORIGIN_SIZE]){0})));
     PQclear(commit);
     PQclear(segment);
 }
@@ -276,10 +284,29 @@ static const struct kind *find_kind(struct job *job)
     job_refuse(job, PROBLEM(.code = "request_invalid", .message = "the agent does not know this task"));
 }
 
+/* Backups and expiry go through the primary. The leader waits for its embargo too, but may not have heard of it yet. */
+static void require_own_history(struct job *job)
+{
+    char before[ORIGIN_SIZE], after[ORIGIN_SIZE];
+    const bool writes = json_text_is(job->arguments, "kind", "backup") ||
+                        json_text_is(job->arguments, "kind", "server") ||
+                        json_flag_at(job->arguments, "expires");
+    if (!writes || path_exists(TEXT("%s/standby.signal", job->data))) {
+        return;
+    }
+    (void)embargo_read_branch(job->config, before);
+    if (!embargo_await(job, EMBARGO_MS) || strcmp(embargo_read_branch(job->config, after), before) != 0) {
+        job_refuse(job, PROBLEM(.code = "backup_failed",
+                                .message = "the backup repository may have another history than the primary",
+                                .hint = "Run \"pgregent status\"."));
+    }
+}
+
 static void start(struct job *job)
 {
     const struct kind *kind = find_kind(job);
     task_begin(job, kind->slot, kind->clean);
+    require_own_history(job);
     kind->run(job);
 }
 
@@ -310,6 +337,9 @@ void verb_backup(struct job *job)
         {"final", salvage_find_end},
         {"salvage", salvage_kept},
         {"announce", timelines_announce},
+        {"check_future", future_check},
+        {"branch", branching_leave},
+        {"follow", branching_follow},
     };
     for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
         if (json_text_is(job->arguments, "action", actions[i].name)) {

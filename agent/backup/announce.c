@@ -1,14 +1,15 @@
 /* Writes the record of the timelines (cluster/promotion.h) into the repository. */
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "agent/backup/pgbackrest.h"
-#include "agent/backup/survey.h"
+#include "agent/backup/future.h"
 #include "agent/backup/wal_scan.h"
+#include "agent/repository/embargo.h"
 #include "agent/wal/wal.h"
 #include "base/json_each.h"
 #include "base/memory.h"
+
+enum { EMBARGO_MS = 5000 };
 
 /* Only the node that has begun the timeline is sure to have the cluster's version of it. */
 static void complete(struct job *job, struct promotion *promotion)
@@ -33,20 +34,16 @@ static void complete(struct job *job, struct promotion *promotion)
     free(segment);
 }
 
-static void push(struct job *job, const struct survey *survey, const char *path)
+/* Puts those of the @names into the archive that it lacks. */
+static void put_new(struct job *job, const struct survey *survey, const json_t *names)
 {
-    pgbackrest_run(
-        job, &survey->repository, ARGUMENTS("archive-push", "--no-archive-async", "--io-timeout=10", path),
-        NULL, PROBLEM(.code = "repository_unusable", .message = "could not write to the backup repository"));
-}
-
-static void put(struct job *job, const struct survey *survey, const char *name)
-{
-    const char *path = TEXT("%s/" BACKUP_DIRECTORY "/%s", job->config->state_dir, name);
-    job_require(job, file_replace(path, "Written by pgregent, which reads only the name and time.\n", false),
-                "write", path);
-    push(job, survey, path);
-    (void)unlink(path);
+    JSON_EACH (item, names) {
+        const char *name = json_is_string(item) ? json_string_value(item) : "";
+        if ((promotion_parse(name, &(struct promotion){0}) || origin_parse(name, &(struct origin){0})) &&
+            json_object_get(survey->top, name) == NULL) {
+            survey_put(job, &survey->repository, name, NULL);
+        }
+    }
 }
 
 void timelines_announce(struct job *job)
@@ -66,26 +63,27 @@ void timelines_announce(struct job *job)
         job->result = json_pack("{s:s}", "completed", name);
         return;
     }
-    survey_open(job, &survey);
-    survey_read_archive(job, &survey);
-    JSON_EACH (item, survey.own != NULL ? names : NULL) {
-        if (json_is_string(item) && promotion_parse(json_string_value(item), &(struct promotion){0}) &&
-            json_object_get(survey.top, json_string_value(item)) == NULL) {
-            put(job, &survey, json_string_value(item));
-        }
+    if (!embargo_await(job, EMBARGO_MS)) {
+        job_try_later(
+            job, PROBLEM(.code = "agent_busy", .message = "the repository is being compared with the WAL"));
     }
-    if (survey.own == NULL) {
+    survey_open(job, &survey);
+    survey_read_top(job, &survey);
+    const bool is_primary = json_is_true(json_object_get(job->arguments, "is_primary"));
+    if ((is_primary && future_watch(job, &survey)) || survey.own == NULL) {
         return;
     }
+    put_new(job, &survey, json_object_get(survey.own, "grafts"));
+    put_new(job, &survey, names);
     /* For pgBackRest's own restores. */
     const char *history = TEXT("%s/pg_wal/%s", job->data, HISTORY_FILE(promotion.timeline));
     if (json_object_get(survey.top, HISTORY_FILE(promotion.timeline)) == NULL && path_exists(history) &&
-        json_is_true(json_object_get(job->arguments, "is_primary"))) {
-        push(job, &survey, history);
+        is_primary) {
+        survey_push(job, &survey.repository, history);
     }
     const uint32_t newest = timelines_find_newest_own(&survey, UINT32_MAX);
     if (newest > promotion.timeline && timelines_find(&survey, newest) == NULL) {
-        put(job, &survey, timelines_name_foreign(newest, name));
+        survey_put(job, &survey.repository, timelines_name_foreign(newest, name), NULL);
     }
-    put(job, &survey, SIGN_OF_LIFE);
+    survey_put(job, &survey.repository, SIGN_OF_LIFE, NULL);
 }

@@ -8,9 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/backup/other_release.h"
 #include "agent/backup/scratch.h"
 #include "agent/backup/seek.h"
 #include "agent/data/places.h"
+#include "agent/repository/listing.h"
 #include "agent/wal/wal.h"
 #include "base/json_stream.h"
 #include "base/memory.h"
@@ -51,8 +53,10 @@ static void remove_stand_ins(struct job *job, const struct scratch *scratch)
 void detour_histories(struct job *job, const struct scratch *scratch, const struct plan *plan)
 {
     const struct survey *survey = &plan->survey;
-    const uint32_t archived = timelines_find_newest(survey, UINT32_MAX),
-                   own = survey->own != NULL || json_is_true(json_object_get(job->arguments, "staging"))
+    const uint32_t there = timelines_find_newest(survey, UINT32_MAX),
+                   at_home = timelines_find_newest(&plan->home, UINT32_MAX),
+                   archived = there > at_home ? there : at_home,
+                   own = plan->home.own != NULL || json_is_true(json_object_get(job->arguments, "staging"))
                              ? (uint32_t)json_count_at(job->arguments, "cluster_timeline")
                              : 0;
     job_require(job, mkdir(SCRATCH_FILE(scratch, DETOUR_DIRECTORY), 0700) == 0 || errno == EEXIST, "write to",
@@ -65,7 +69,8 @@ void detour_histories(struct job *job, const struct scratch *scratch, const stru
     for (size_t i = 1; i < survey->catalog.n_forks; i++) {
         char name[WAL_FILE_SIZE];
         const struct position fork = survey->catalog.forks[i];
-        if (timelines_find(survey, fork.timeline) != NULL) { /* The restored server keeps these files. */
+        if (timelines_find_followed(survey, fork.timeline) !=
+            NULL) { /* The restored server keeps these files. */
             char *text = timelines_read_history(job, survey, fork.timeline);
             job_require(job,
                         file_replace(DETOUR(scratch, "%08" PRIX32 ".history", fork.timeline), text, false),
@@ -79,15 +84,44 @@ void detour_histories(struct job *job, const struct scratch *scratch, const stru
     }
 }
 
+char *detour_sources(struct job *job, const struct scratch *scratch, const struct plan *plan,
+                     char ret_script[PATH_MAX])
+{
+    char name[WAL_FILE_SIZE], path[PATH_MAX];
+    const struct catalog *catalog = &plan->survey.catalog;
+    (void)text_format(ret_script, PATH_MAX, "source=0;");
+    for (size_t i = 0; i <= catalog->n_sources; i++) {
+        const struct repository repository = listing_aim(&plan->survey.repository, catalog, i);
+        const bool is_gone = i > 0 && *catalog->sources[i - 1].archive_id == '\0';
+        const char *file = DETOUR(scratch, DETOUR_SOURCE "%zu", i);
+        job_require(
+            job,
+            is_gone ? unlink(file) == 0 || errno == ENOENT
+                    : file_replace(file, branch_path(repository.definition, repository.branch, path), false),
+            "write", file);
+        if (i > 0) {
+            text_append(ret_script, PATH_MAX, " [ %%f \"<\" %s ] && source=%zu;",
+                        catalog->sources[i - 1].before, i);
+        }
+    }
+    if (catalog->mixed.timeline != 0) {
+        (void)wal_segment_name(&(struct wal){.segment_bytes = catalog->segment_bytes}, catalog->mixed, name);
+        job_require(job, file_replace(DETOUR(scratch, "%s" DETOUR_BARRED, name), "", false), "write to",
+                    scratch->home);
+    }
+    return ret_script;
+}
+
 /* The attempt that has failed has made PostgreSQL's directory there, unless the node has it. */
 static void clean_location(struct job *job, const char *link, const char *location, int64_t began_ms)
 {
     struct names names;
     struct stat status;
+    const bool is_nodes = path_is_same(location, TEXT("%s/%s", job->place, link)) && !release_is_other(job);
     (void)directory_list(location, &names);
-    for (size_t i = 0; i < names.n && !path_is_same(location, TEXT("%s/%s", job->place, link)); i++) {
+    for (size_t i = 0; i < names.n && !is_nodes; i++) {
         const char *path = TEXT("%s/%s", location, names.list[i]);
-        if (starts_with(names.list[i], "PG_") && stat(path, &status) == 0 &&
+        if (starts_with(names.list[i], TEXT("PG_%u_", job->version)) && stat(path, &status) == 0 &&
             status.st_mtime >= began_ms / 1000) {
             (void)rmdir(path);
         }

@@ -8,6 +8,9 @@
     "Check the network, and the repository's address and keys. To correct those, pass --repo and --repo-config to " \
     "\"pgregent backup setup\"."
 
+/* An option for archive-push: the stop file of an embargo is in another lock-path (agent/repository/embargo.h). */
+#define PAST_EMBARGO(job) TEXT("--lock-path=%s/" BACKUP_DIRECTORY "/lock", (job)->config->state_dir)
+
 /* @failure has the code, the message and the hint. @program may be NULL, or have callbacks and no deadline. */
 void pgbackrest_run(struct job *job, const struct repository *repository, const char *const *arguments,
                     struct program *program, struct problem failure);

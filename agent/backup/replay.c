@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <uv.h>
 
+#include "agent/backup/other_release.h"
 #include "agent/backup/scratch.h"
 #include "agent/backup/seek.h"
 #include "agent/backup/task.h"
@@ -21,9 +22,13 @@
 #include "base/memory.h"
 
 #define FROM_DETOUR "[ -e \"$PGREGENT_DETOUR/%f\" ] && cp \"$PGREGENT_DETOUR/%f\" \"%p\""
-#define FROM_ARCHIVE                                                                                         \
-    FROM_DETOUR " || { [ ! -e \"$PGREGENT_DETOUR/%f" DETOUR_BARRED                                           \
-                "\" ] && pgbackrest archive-get %f \"%p\"; }"
+#define IS_ALLOWED  "[ ! -e \"$PGREGENT_DETOUR/%f" DETOUR_BARRED "\" ]"
+#define FIND_SOURCE "path=$(cat \"$PGREGENT_DETOUR/" DETOUR_SOURCE "$source\")"
+/* pgBackRest fetches ahead, so each source has a spool of its own. */
+#define FROM_SOURCE                                                                                          \
+    "PGBACKREST_REPO1_PATH=$path PGBACKREST_SPOOL_PATH=$PGBACKREST_SPOOL_PATH/$source"                       \
+    " PGBACKREST_LOCK_PATH=$PGBACKREST_LOCK_PATH/$source pgbackrest archive-get %f \"%p\""
+#define FROM_ARCHIVE FROM_DETOUR " || { " IS_ALLOWED " && " FIND_SOURCE " && " FROM_SOURCE "; }"
 
 enum {
     MEMORY_SHARE = 8, /* The node's own server needs the rest. */
@@ -111,7 +116,7 @@ static void configure(struct job *job, const struct replay *replay, const char *
     const struct scratch *scratch = replay->scratch;
     const char *value = strchr(stop, '=');
     struct program program;
-    char *text = NULL;
+    char *text = NULL, part[PATH_MAX];
     size_t length = 0;
     FILE *out = open_memstream(&text, &length);
     job_require(job, out != NULL, "configure", scratch->data);
@@ -125,7 +130,11 @@ static void configure(struct job *job, const struct replay *replay, const char *
             setting_write(out, *name, program.output);
         }
     }
-    setting_write(out, "restore_command", replay->plan != NULL ? FROM_ARCHIVE : FROM_DETOUR);
+    (void)fputs(release_adapt_settings(job, part), out);
+    setting_write(out, "restore_command",
+                  replay->plan != NULL
+                      ? TEXT("%s %s", detour_sources(job, scratch, replay->plan, part), FROM_ARCHIVE)
+                      : FROM_DETOUR);
     setting_write(out, "recovery_target_timeline", timeline);
     setting_write(out, TEXT("%.*s", (int)strcspn(stop, "="), stop),
                   value != NULL ? value + 1 : replay->plan->value);
@@ -207,7 +216,7 @@ static _Noreturn void explain(struct job *job, const struct replay *replay, stru
         (plan->kind == TARGET_LSN || strchr(replay->scratch->stop, '=') == NULL)) {
         job_refuse(job, PROBLEM(.code = "target_out_of_range",
                                 .message = PHRASE("the archive has no commit after %s", plan->value),
-                                .hint = "To restore all that is archived, pass --to latest."));
+                                .hint = plan_suggest(plan, 0, (char[PHRASE_SIZE]){0})));
     }
     if (has_ended && *replay->fetch_error == '\0') { /* It checks more than a scan does. */
         plan_refuse_damage(job, plan, replay->reached, NULL);

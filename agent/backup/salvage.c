@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "agent/backup/actions.h"
+#include "agent/backup/pgbackrest.h"
 #include "agent/data/aside.h"
 #include "agent/repository/listing.h"
 #include "agent/wal/wal.h"
@@ -41,7 +42,7 @@ static void push(struct job *job, const struct repository *repository, const cha
     const int status =
         pgbackrest_try(job, repository,
                        ARGUMENTS("archive-push", TEXT("--pg1-path=%s", directory), "--no-archive-async",
-                                 "--io-timeout=10", TEXT("%s/pg_wal/%s", directory, name)),
+                                 "--io-timeout=10", PAST_EMBARGO(job), TEXT("%s/pg_wal/%s", directory, name)),
                        &program);
     if (status != 0 && status != OTHER_VERSION) {
         job_try_later(job,

@@ -8,6 +8,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "agent/backup/other_release.h"
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/task.h"
 #include "agent/data/aside.h"
@@ -78,12 +79,25 @@ static void remove_marks(struct job *job, const struct scratch *scratch)
     (void)path_sync(scratch->home);
 }
 
+/* pgBackRest may restore the data directory's own PG_VERSION last. */
+static unsigned read_version(const struct job *job, const struct scratch *scratch)
+{
+    char text[16];
+    if (*file_head(SCRATCH_FILE(scratch, "version"), text, sizeof text) == '\0') {
+        (void)file_head(TEXT("%s/PG_VERSION", scratch->data), text, sizeof text);
+    }
+    return *text != '\0' ? (unsigned)strtoul(text, NULL, 10) : job->version;
+}
+
 void scratch_remove(struct job *job, const struct scratch *scratch)
 {
     if (path_exists(scratch->home)) {
+        const unsigned version = job->version;
         scratch_halt(job, scratch);
         remove_marks(job, scratch);
+        job->version = read_version(job, scratch); /* It is in the names of the tablespaces' directories. */
         aside_remove(job, scratch->data);
+        job->version = version;
         deletion_remove_directory(job, scratch->home);
     }
 }
@@ -223,8 +237,8 @@ void scratch_map_tablespaces(struct job *job, struct scratch *scratch, const str
                              struct names *options)
 {
     char place[PATH_MAX], *rest = NULL;
-    char *text = pgbackrest_read(job, &plan->survey.repository,
-                                 ARGUMENTS("info", TEXT("--set=%s", plan->backup->label)));
+    const struct repository repository = plan_locate_backup(plan);
+    char *text = pgbackrest_read(job, &repository, ARGUMENTS("info", TEXT("--set=%s", plan->backup->label)));
     for (char *line = strtok_r(text, "\n", &rest); line != NULL; line = strtok_r(NULL, "\n", &rest)) {
         char *arrow = strstr(line, ") => /");
         if (arrow != NULL) {
@@ -287,6 +301,7 @@ static void restore_files(struct job *job, struct scratch *scratch, const struct
 {
     enum { CHECKSUM = 26, FORMAT = 29, FILE_MISSING = 55, CRYPTO = 95 }; /* pgBackRest's exit codes */
     enum { PATH_CREATE = 47, FILE_WRITE = 64, KILLED = 128 };
+    const struct repository repository = plan_locate_backup(plan);
     struct filling filling = {scratch, 0};
     struct program program = {
         .is_apart = true, .data = &filling, .on_line = on_line, .should_stop = should_stop};
@@ -294,8 +309,7 @@ static void restore_files(struct job *job, struct scratch *scratch, const struct
         if (has_files(scratch) && !names_have(arguments, "--delta")) {
             names_add(arguments, "--delta");
         }
-        const int status =
-            pgbackrest_try(job, &plan->survey.repository, (const char *const *)arguments->list, &program);
+        const int status = pgbackrest_try(job, &repository, (const char *const *)arguments->list, &program);
         if (status == 0) {
             return;
         }
@@ -312,9 +326,8 @@ static void restore_files(struct job *job, struct scratch *scratch, const struct
         /* The file may be one of the full backup, which others need too. */
         const char *full = TEXT("%.*s", (int)strcspn(plan->backup->label, "_"), plan->backup->label);
         if (!is_local) {
-            task_note_damage(
-                json_pack("{s:s}", "backup",
-                          strstr(program.output, TEXT("%s/", full)) != NULL ? full : plan->backup->label));
+            plan_note_damage(plan, "backup",
+                             strstr(program.output, TEXT("%s/", full)) != NULL ? full : plan->backup->label);
         }
         job_refuse(job,
                    PROBLEM(.code = is_local ? "restore_failed" : "backup_damaged",
@@ -333,6 +346,9 @@ void scratch_fill(struct job *job, struct scratch *scratch, struct plan *plan)
     struct wal wal;
     json_t *filled = scratch->use == SCRATCH_PROOF ? NULL : scratch_read_mark(job, scratch, "filled");
     scratch_halt(job, scratch);
+    if (read_version(job, scratch) != job->version) {
+        scratch_remove(job, scratch);
+    }
     options_add(&arguments, ARGUMENTS("restore", TEXT("--pg1-path=%s", scratch->data),
                                       TEXT("--lock-path=%s/lock", scratch->home), /* Restores may overlap. */
                                       TEXT("--set=%s", plan->backup->label), "--target-timeline=current",
@@ -352,6 +368,8 @@ void scratch_fill(struct job *job, struct scratch *scratch, struct plan *plan)
     }
     job_require(job, (mkdir(scratch->home, 0700) == 0 && mkdir(scratch->data, 0700) == 0) || errno == EEXIST,
                 "create", scratch->data);
+    job_require(job, file_replace(SCRATCH_FILE(scratch, "version"), TEXT("%u", job->version), true),
+                "write to", scratch->home);
     remove_marks(job, scratch);
     clear_other_places(job, scratch, &arguments);
     (void)unlink(TEXT("%s/postmaster.pid", scratch->data));
@@ -425,12 +443,14 @@ json_t *scratch_start(struct job *job, const struct scratch *scratch)
     struct postmaster postmaster;
     if (!postmaster_read(scratch->data, &postmaster)) {
         aside_configure(job, scratch->data,
-                        scratch->use == SCRATCH_PROOF ? SCRATCH_SETTINGS "fsync = off\n" : SCRATCH_SETTINGS);
+                        TEXT(SCRATCH_SETTINGS "%s%s", scratch->use == SCRATCH_PROOF ? "fsync = off\n" : "",
+                             release_adapt_settings(job, (char[PATH_MAX]){0})));
         run_pg_ctl(job, scratch, "start");
         (void)postmaster_read(scratch->data, &postmaster);
     }
-    return json_pack("{s:i, s:s, s:i}", "postmaster", (int)postmaster.pid, "socket_dir",
-                     postmaster.socket_dir, "port", (int)postmaster.port);
+    return json_pack("{s:i, s:s, s:i, s:s*}", "postmaster", (int)postmaster.pid, "socket_dir",
+                     postmaster.socket_dir, "port", (int)postmaster.port, "bin_dir",
+                     release_is_other(job) ? job->bin : NULL);
 }
 
 void scratch_stop(struct job *job, const struct scratch *scratch)

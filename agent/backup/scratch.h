@@ -54,7 +54,8 @@ void scratch_fill(struct job *job, struct scratch *scratch, struct plan *plan);
 /* Gives it the backup's own configuration files again, for a node that has lost its own. */
 void scratch_unconfigure(struct job *job, const struct scratch *scratch);
 
-/* Starts the server unless it runs. The result has its "postmaster", "socket_dir" and "port". */
+/* Starts the server unless it runs. The result has its "postmaster", "socket_dir" and "port", and the "bin_dir"
+ * if it is of another release than the node. */
 json_t *scratch_start(struct job *job, const struct scratch *scratch);
 void scratch_stop(struct job *job, const struct scratch *scratch);
 
@@ -72,9 +73,13 @@ json_t *replay_describe_fork(struct job *job, const struct scratch *scratch, uin
 
 #define DETOUR_DIRECTORY "detour"
 #define DETOUR_BARRED    ".barred" /* After the name of a file that recovery must not get. */
+#define DETOUR_SOURCE    "source-" /* With the number of a source (catalog.h): a file with its repo1-path. */
 
 /* So that recovery follows the plan's history and no other, and chooses a timeline that is free. */
 void detour_histories(struct job *job, const struct scratch *scratch, const struct plan *plan);
+/* Writes those files. Returns the start of restore_command, which sets $source to the one that has the file %f. */
+char *detour_sources(struct job *job, const struct scratch *scratch, const struct plan *plan,
+                     char ret_script[PATH_MAX]);
 /* Keeps the CREATE TABLESPACE at @lsn out of its location. False: that is done already, or it is another record. */
 bool detour_tablespace(struct job *job, struct scratch *scratch, struct plan *plan, uint64_t lsn,
                        int64_t began_ms);

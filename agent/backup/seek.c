@@ -4,10 +4,12 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "agent/backup/other_release.h"
 #include "agent/repository/listing.h"
 #include "agent/wal/crc32c.h"
 #include "agent/wal/wal.h"
@@ -53,8 +55,9 @@ static const char *find_control(struct job *job, const struct catalog *catalog, 
         const char *script =
             "mkdir -p \"$1\"; cd \"$1\"; mkdir -p global pg_wal/archive_status pg_wal/summaries;"
             " echo $2 >PG_VERSION; : >global/pg_control; \"$0\" -f --wal-segsize=1 .; rm -r pg_wal";
-        struct program make = {.arguments = ARGUMENTS("sh", "-ec", script, TEXT("%s/pg_resetwal", job->bin),
-                                                      draft, TEXT("%u", catalog->version)),
+        const char *bin = release_find_bin(job, catalog->version, (char[PATH_MAX]){0});
+        struct program make = {.arguments = ARGUMENTS("sh", "-ec", script, TEXT("%s/pg_resetwal", bin), draft,
+                                                      TEXT("%u", catalog->version)),
                                .is_apart = true};
         if (program_run(job, &make) != 0) {
             (void)tree_remove(draft);
@@ -71,25 +74,33 @@ static const char *find_control(struct job *job, const struct catalog *catalog, 
 
 unsigned char *seek_fetch(struct job *job, struct survey *survey, uint64_t lsn)
 {
-    static unsigned char *segment; /* A worker serves one request, and so one size of segments. */
-    static char held[WAL_FILE_SIZE];
+    static unsigned char *segment;
+    static char held[PHRASE_SIZE]; /* Which file that is. */
     const struct catalog *catalog = &survey->catalog;
     char name[WAL_FILE_SIZE], directory[PATH_MAX];
-    segment = segment != NULL ? segment : allocate(catalog->segment_bytes + 1);
-    (void)catalog_name_segment(catalog, lsn, name);
-    for (unsigned failures = 0; strcmp(held, name) != 0;) {
+    const size_t source = catalog_find_source(catalog, catalog_name_segment(catalog, lsn, name));
+    const struct repository repository = listing_aim(&survey->repository, catalog, source);
+    const char *wanted = PHRASE("%s/%s/%s", repository.branch, catalog->archive_id, name);
+    if (source > 0 && *catalog->sources[source - 1].archive_id == '\0') {
+        return NULL;
+    }
+    if (strcmp(held, wanted) != 0) {
+        free(segment);
+        segment = allocate(catalog->segment_bytes + 1);
+    }
+    for (unsigned failures = 0; strcmp(held, wanted) != 0;) {
         struct program program = {.is_apart = true};
         const int fd = memfd_create("segment", 0);
         const char *path = TEXT("/proc/self/fd/%d", fd);
         job_require(job, fd >= 0, "fetch", name);
         *held = '\0';
-        if (pgbackrest_try(job, &survey->repository,
+        if (pgbackrest_try(job, &repository,
                            ARGUMENTS("archive-get",
                                      TEXT("--pg1-path=%s", find_control(job, catalog, directory)),
                                      "--no-archive-async", "--io-timeout=10", name, path),
                            &program) == 0 &&
             file_read_at(path, 0, segment, catalog->segment_bytes + 1) == (long)catalog->segment_bytes) {
-            (void)memcpy(held, name, sizeof held);
+            (void)memcpy(held, wanted, sizeof held);
         }
         (void)close(fd);
         if (*held == '\0' && !survey_await_return(job, survey) && ++failures == ATTEMPTS) {
@@ -169,15 +180,26 @@ struct seek seek_time(struct job *job, struct survey *survey, uint64_t from, uin
 }
 
 /* One record may fill many segments. */
-struct seek seek_end(struct job *job, struct survey *survey, uint64_t from, uint64_t to)
+static struct seek seek_back(struct job *job, struct survey *survey, uint64_t from, uint64_t to,
+                             struct search search)
 {
     struct seek found = {0};
     for (uint64_t back = survey->catalog.segment_bytes, start = to;
-         found.last == 0 && found.damage == 0 && start > from; back *= 2) {
+         found.last == 0 && found.damage == 0 && !found.has_given_up && start > from; back *= 2) {
         start = to - from > back ? to - back : from;
-        found = scan(job, survey, start, to, (struct search){0});
+        found = scan(job, survey, start, to, search);
     }
     return found;
+}
+
+struct seek seek_end(struct job *job, struct survey *survey, uint64_t from, uint64_t to)
+{
+    return seek_back(job, survey, from, to, (struct search){0});
+}
+
+struct seek seek_last_time(struct job *job, struct survey *survey, uint64_t from, uint64_t to)
+{
+    return seek_back(job, survey, from, to, (struct search){.time_us = INT64_MAX});
 }
 
 uint64_t seek_damage(struct job *job, struct survey *survey, uint64_t from, uint64_t to)

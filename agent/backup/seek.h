@@ -21,6 +21,8 @@ struct seek {
 struct seek seek_time(struct job *job, struct survey *survey, uint64_t from, uint64_t to, int64_t time_us);
 /* The last whole record. */
 struct seek seek_end(struct job *job, struct survey *survey, uint64_t from, uint64_t to);
+/* The last one with a time. */
+struct seek seek_last_time(struct job *job, struct survey *survey, uint64_t from, uint64_t to);
 /* The first damaged segment, or 0. */
 uint64_t seek_damage(struct job *job, struct survey *survey, uint64_t from, uint64_t to);
 /* False: no record begins at @lsn. */

@@ -1,33 +1,17 @@
 #include "agent/backup/survey.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
+#include "agent/backup/other_release.h"
 #include "agent/backup/pgbackrest.h"
 #include "agent/backup/task.h"
 #include "agent/repository/listing.h"
-#include "agent/server/node.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 
 enum { ASK_AGAIN_MS = 2000 };
-
-void survey_open(struct job *job, struct survey *ret_survey)
-{
-    char error[PHRASE_SIZE];
-    *ret_survey = (struct survey){0};
-    store_open_repository(job, &ret_survey->repository);
-    char *text = pgbackrest_read(job, &ret_survey->repository, ARGUMENTS("info", "--output=json"));
-    json_t *info = json_loads(text, 0, NULL);
-    free(text);
-    if (!catalog_read_info(info, &ret_survey->catalog)) {
-        const json_t *repository = json_array_get(json_object_get(json_array_get(info, 0), "repo"), 0);
-        const char *message = json_text_at(json_object_get(repository, "status"), "message");
-        pgbackrest_refuse_unreadable(
-            job, &ret_survey->repository,
-            store_find_error(ret_survey->repository.definition, TEXT("ERROR: []: %s", message), error));
-    }
-    json_decref(info);
-}
 
 bool survey_await_return(struct job *job, const struct survey *survey)
 {
@@ -52,6 +36,39 @@ bool survey_await_return(struct job *job, const struct survey *survey)
     return was_away;
 }
 
+/* --- Writing */
+
+/* Without pg1-path, pgBackRest does not ask whether the node's server is of the stanza's release. */
+int survey_try_to_push(struct job *job, const struct repository *repository, const char *path,
+                       struct program *ret_program)
+{
+    *ret_program = (struct program){.is_apart = true};
+    return pgbackrest_try(job, repository,
+                          ARGUMENTS("archive-push", "--no-archive-async", "--io-timeout=10",
+                                    "--reset-pg1-path", PAST_EMBARGO(job), path),
+                          ret_program);
+}
+
+void survey_push(struct job *job, const struct repository *repository, const char *path)
+{
+    struct program program;
+    if (survey_try_to_push(job, repository, path, &program) != 0) {
+        job_refuse(job, PROBLEM(.code = "repository_unusable",
+                                .message = "could not write to the backup repository",
+                                .detail = PHRASE("pgBackRest: %s", program.output),
+                                .hint = pgbackrest_hint(program.output, NULL)));
+    }
+}
+
+void survey_put(struct job *job, const struct repository *repository, const char *name, const char *text)
+{
+    const char *path = TEXT("%s/" BACKUP_DIRECTORY "/%s", job->config->state_dir, name);
+    text = text != NULL ? text : "Written by pgregent, which reads only the name and time.\n";
+    job_require(job, file_replace(path, text, false), "write", path);
+    survey_push(job, repository, path);
+    (void)unlink(path);
+}
+
 /* --- The archive */
 
 void survey_follow(struct job *job, struct survey *survey, uint32_t timeline)
@@ -62,6 +79,7 @@ void survey_follow(struct job *job, struct survey *survey, uint32_t timeline)
     survey->timeline = timeline;
     survey->final_lsn = 0;
     catalog_read_history(&survey->catalog, timeline, text);
+    origins_follow(job, survey);
     for (const struct promotion *it = survey->promotions; it < survey->promotions + survey->n_promotions;
          it++) {
         survey->final_lsn = it->previous == timeline ? it->previous_end : survey->final_lsn;
@@ -73,34 +91,47 @@ void survey_follow(struct job *job, struct survey *survey, uint32_t timeline)
                                                             : marked;
 }
 
-void survey_read_archive(struct job *job, struct survey *survey)
+static bool is_own(const struct job *job, const struct survey *survey, const json_t *own)
 {
+    char name[BRANCH_NAME_SIZE];
+    const struct repository *repository = &survey->repository;
+    return !survey->is_past && json_text_is(own, "location", repository->location) &&
+           json_text_is(own, "stanza", repository->stanza) &&
+           (json_object_get(own, "branch") == NULL ||
+            strcmp(branch_name(json_text_at(own, "branch"), name), repository->branch) == 0) &&
+           strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
+               survey->catalog.system_identifier;
+}
+
+void survey_read_top(struct job *job, struct survey *survey)
+{
+    char error[PHRASE_SIZE], location[PATH_MAX];
+    const struct repository *repository = &survey->repository;
     if (survey->catalog.system_identifier == 0) {
+        (void)branch_locate(repository->location, repository->stanza, repository->branch, location);
         job_refuse(
             job,
             PROBLEM(.code = "repository_unusable",
-                    .message = PHRASE("%s has no stanza \"%s\"", survey->repository.location,
-                                      survey->repository.stanza),
+                    .message = PHRASE("%s has no stanza \"%s\"", location, repository->stanza),
                     .hint = "Check the path and --stanza, and that a shared file system is mounted. If the "
                             "repository was deleted, run \"pgregent backup setup\" again."));
     }
-    char error[PHRASE_SIZE];
     const json_t *own = json_object_get(job->arguments, "own");
-    if (json_text_is(own, "location", survey->repository.location) &&
-        json_text_is(own, "stanza", survey->repository.stanza) &&
-        strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
-            survey->catalog.system_identifier) {
-        survey->own = own;
-    }
+    survey->own = is_own(job, survey, own) ? own : NULL;
     if (job->version == 0) {
-        node_set_version(job, survey->catalog.version);
+        release_aim(job, survey->catalog.version);
     }
     survey->damaged = json_deep_copy(json_object_get(json_object_get(survey->own, "damaged"), "segments"));
-    survey->top = listing_open(job, &survey->repository, &survey->catalog, error);
+    survey->top = listing_open(job, repository, &survey->catalog, error);
     if (survey->top == NULL) {
-        pgbackrest_refuse_unreadable(job, &survey->repository, error);
+        pgbackrest_refuse_unreadable(job, repository, error);
     }
     timelines_read(job, survey);
+}
+
+void survey_read_archive(struct job *job, struct survey *survey)
+{
+    survey_read_top(job, survey);
     survey_follow(job, survey, survey->present);
 }
 

@@ -13,7 +13,7 @@
 #include "agent/data/aside.h"
 #include "agent/lock.h"
 #include "agent/postmaster.h"
-#include "agent/repository/store.h"
+#include "agent/repository/embargo.h"
 #include "base/clock.h"
 #include "base/json_stream.h"
 #include "cluster/repository.h"
@@ -181,8 +181,8 @@ json_t *task_describe_all(const struct agent_config *config)
     char id[REPOSITORY_ID_SIZE];
     json_t *tasks = json_object(), *set_aside = kept_list_read(config->state_dir, KEPT_BY_FAILOVER);
     if (!path_exists(TEXT("%s/" BACKUP_DIRECTORY, config->state_dir))) {
-        return json_pack("{s:i, s:o, s:o, s:o}", "format", 5, "tasks", tasks, "kept", aside_list_kept(config),
-                         "set_aside", set_aside);
+        return json_pack("{s:i, s:s, s:o, s:o, s:o}", "format", 5, "branch", "", "tasks", tasks, "kept",
+                         aside_list_kept(config), "set_aside", set_aside);
     }
     for (const char *const *slot = ARGUMENTS(ALL_SLOTS); *slot != NULL; slot++) {
         json_t *state = read_state(config, *slot);
@@ -196,8 +196,10 @@ json_t *task_describe_all(const struct agent_config *config)
             (void)json_object_set_new(tasks, *slot, state);
         }
     }
+    json_t *embargo = embargo_describe(config); /* First, since it ends after the branch has changed. */
     return json_pack(
-        "{s:i, s:o*, s:b, s:o*, s:o, s:o, s:o}", "format", 5, "bad_page",
+        "{s:i, s:o*, s:s, s:o*, s:b, s:o*, s:o, s:o, s:o}", "format", 5, "embargo", embargo, "branch",
+        embargo_read_branch(config, (char[ORIGIN_SIZE]){0}), "bad_page",
         json_load_file(TEXT("%s/" BACKUP_BAD_PAGE, config->state_dir), 0, NULL), "is_outdated",
         store_is_outdated(config), "repository",
         json_printable(file_head(TEXT("%s/" BACKUP_ID_IN_USE, config->state_dir), id, sizeof id)), "tasks",

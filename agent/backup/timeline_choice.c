@@ -60,7 +60,7 @@ uint32_t timelines_choose(struct job *job, struct survey *survey, int64_t time_m
 {
     uint32_t chosen = survey->present;
     const uint32_t newest = timelines_find_newest_own(survey, UINT32_MAX);
-    if (survey->own == NULL && survey->n_promotions > 0 && newest > chosen &&
+    if (survey->own == NULL && !survey->is_past && survey->n_promotions > 0 && newest > chosen &&
         timelines_find(survey, newest) == NULL) {
         refuse_choice(job,
                       PHRASE("the repository has timeline %" PRIu32

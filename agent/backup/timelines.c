@@ -53,6 +53,11 @@ const struct promotion *timelines_find(const struct survey *survey, uint32_t tim
     return found;
 }
 
+const struct promotion *timelines_find_followed(const struct survey *survey, uint32_t timeline)
+{
+    return timeline >= survey->graft ? timelines_find(survey, timeline) : NULL;
+}
+
 uint32_t timelines_find_newest(const struct survey *survey, uint32_t limit)
 {
     const char *name;
@@ -85,7 +90,7 @@ void timelines_read(const struct job *job, struct survey *survey)
     json_t *file, *known = json_object_get(survey->own, "timelines");
     const uint32_t own = strtoull(json_text_at(job->arguments, "cluster_identifier"), NULL, 10) ==
                                      survey->catalog.system_identifier &&
-                                 !json_is_true(json_object_get(job->arguments, "staging"))
+                                 !survey->is_past && !json_is_true(json_object_get(job->arguments, "staging"))
                              ? (uint32_t)json_count_at(job->arguments, "cluster_timeline")
                              : 0;
     survey->promotions =
@@ -104,13 +109,16 @@ void timelines_read(const struct job *job, struct survey *survey)
                           : timelines_find_newest_own(survey, own != 0 ? own : UINT32_MAX);
 }
 
-/* The file may be lost, be damaged, or be that of another server. So it is only read if there is no promotion. */
+/* The file may be lost, be damaged, or be that of another server. So it is only read if there is no promotion,
+ * or if the promotions before it are those of another history. */
 char *timelines_read_history(struct job *job, const struct survey *survey, uint32_t timeline)
 {
     enum { LINE_SIZE = 80 };
     size_t n = 0;
     const struct promotion **line = allocate((survey->n_promotions + 1) * sizeof(struct promotion *));
-    for (; (line[n] = timelines_find(survey, timeline)) != NULL && line[n]->parent != 0; n++) {
+    for (; (line[n] = timelines_find(survey, timeline)) != NULL && line[n]->parent != 0 &&
+           !origins_begin_timeline(survey, timeline);
+         n++) {
         timeline = line[n]->parent;
     }
     char *start = json_object_get(survey->top, HISTORY_FILE(timeline)) == NULL

@@ -108,32 +108,114 @@ static bool read_backup(const struct catalog *catalog, const json_t *json, struc
     return true;
 }
 
-bool catalog_read_info(const json_t *info, struct catalog *ret_catalog)
+bool catalog_read_release(const json_t *info, uint32_t id, struct catalog *ret_catalog)
 {
     const json_t *stanza = json_array_get(info, 0), *backups = json_object_get(stanza, "backup");
-    uint64_t id = 0;
     *ret_catalog = (struct catalog){0};
     if (!json_is_array(info) || json_count_at(json_object_get(stanza, "status"), "code") > INFO_UNEVEN) {
         return false;
     }
     JSON_EACH (database, json_object_get(stanza, "db")) { /* Each major upgrade adds one. */
-        if (json_count_at(database, "id") > id) {
-            id = json_count_at(database, "id");
+        const uint32_t its = (uint32_t)json_count_at(database, "id");
+        if (id != 0 ? its == id : its > ret_catalog->newest_id) {
+            ret_catalog->id = its;
             ret_catalog->system_identifier = json_count_at(database, "system-id");
             ret_catalog->version = (unsigned)strtoul(json_text_at(database, "version"), NULL, 10);
         }
+        ret_catalog->newest_id = its > ret_catalog->newest_id ? its : ret_catalog->newest_id;
     }
-    (void)text_format(ret_catalog->archive_id, sizeof ret_catalog->archive_id, "%u-%" PRIu64,
-                      ret_catalog->version, id);
+    (void)text_format(ret_catalog->archive_id, sizeof ret_catalog->archive_id, "%u-%" PRIu32,
+                      ret_catalog->version, ret_catalog->id);
     ret_catalog->segment_bytes = find_segment_bytes(find_telling_backup(backups));
     ret_catalog->backups = allocate((json_array_size(backups) + 1) * sizeof(struct backup));
     JSON_EACH (backup, backups) {
-        const bool is_present = json_count_at(json_object_get(backup, "database"), "id") == id;
-        ret_catalog->has_earlier |= !is_present;
         ret_catalog->n_backups +=
-            is_present && read_backup(ret_catalog, backup, &ret_catalog->backups[ret_catalog->n_backups]);
+            json_count_at(json_object_get(backup, "database"), "id") == ret_catalog->id &&
+            read_backup(ret_catalog, backup, &ret_catalog->backups[ret_catalog->n_backups]);
     }
     return true;
+}
+
+bool catalog_read_info(const json_t *info, struct catalog *ret_catalog)
+{
+    return catalog_read_release(info, 0, ret_catalog);
+}
+
+/* --- Other branches */
+
+static char *name_segment(const struct catalog *catalog, struct position at, char ret_name[WAL_FILE_SIZE])
+{
+    return text_format(ret_name, WAL_FILE_SIZE, "%08" PRIX32 "%08" PRIX32 "%08" PRIX32, at.timeline,
+                       (uint32_t)(at.lsn >> 32), (uint32_t)((at.lsn & UINT32_MAX) / catalog->segment_bytes));
+}
+
+size_t catalog_find_source(const struct catalog *catalog, const char *name)
+{
+    size_t source = 0;
+    while (source < catalog->n_sources && strcmp(name, catalog->sources[source].before) < 0) {
+        source++;
+    }
+    return source;
+}
+
+bool catalog_source_has_directory(const struct catalog *catalog, size_t source, const char *name)
+{
+    return catalog_find_source(catalog, PHRASE("%sFFFFFFFF", name)) <= source &&
+           source <= catalog_find_source(catalog, PHRASE("%s00000000", name));
+}
+
+static bool is_in_own_source(const struct catalog *catalog, const struct backup *backup)
+{
+    const struct position last = {backup->end.timeline, backup->end.lsn - 1};
+    return catalog_find_source(catalog, name_segment(catalog, last, (char[WAL_FILE_SIZE]){0})) ==
+           backup->source;
+}
+
+void catalog_add_source(struct catalog *catalog, const struct origin *origin, const struct catalog *other)
+{
+    const char *limit =
+        catalog->n_sources > 0 ? catalog->sources[catalog->n_sources - 1].before : origin->fork;
+    struct source *source = &catalog->sources[catalog->n_sources++];
+    (void)text_format(source->before, WAL_FILE_SIZE, "%s",
+                      strcmp(origin->fork, limit) < 0 ? origin->fork : limit);
+    (void)text_format(source->branch, BRANCH_NAME_SIZE, "%s", origin->source);
+    (void)text_format(source->archive_id, ARCHIVE_ID_SIZE, "%s", other != NULL ? other->archive_id : "");
+    if (other == NULL) {
+        return;
+    }
+    if (catalog->n_backups == 0) { /* Only a backup tells it. */
+        catalog->segment_bytes = other->segment_bytes;
+    }
+    struct backup *all = allocate((other->n_backups + catalog->n_backups + 1) * sizeof *all);
+    size_t n = 0;
+    for (size_t i = 0; i < other->n_backups; i++) {
+        all[n] = other->backups[i];
+        all[n].source = catalog->n_sources;
+        n += is_in_own_source(catalog, &all[n]);
+    }
+    for (size_t i = 0; i < catalog->n_backups; i++) {
+        all[n++] = catalog->backups[i];
+    }
+    free(catalog->backups);
+    catalog->backups = all;
+    catalog->n_backups = n;
+}
+
+void catalog_drop_sources(struct catalog *catalog)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < catalog->n_backups; i++) {
+        catalog->backups[n] = catalog->backups[i];
+        n += catalog->backups[n].source == 0;
+    }
+    catalog->n_backups = n;
+    catalog->n_sources = 0;
+}
+
+static bool is_mixed(const struct catalog *catalog, struct position at)
+{
+    return catalog->mixed.timeline != 0 && at.timeline == catalog->mixed.timeline &&
+           at.lsn >= catalog->mixed.lsn;
 }
 
 /* --- The archive */
@@ -154,9 +236,16 @@ void catalog_read_directories(struct catalog *catalog, json_t *listing)
     catalog->n_directories = catalog->n_segments = 0;
     json_object_foreach(listing, name, file)
     {
-        catalog->n_directories +=
-            strlen(name) == 16 && catalog_parse_segment(catalog, PHRASE("%s00000000", name),
-                                                        &catalog->directories[catalog->n_directories].start);
+        struct directory *it = &catalog->directories[catalog->n_directories];
+        const char *first = PHRASE("%s00000000", name);
+        if (strlen(name) == 16 && catalog_parse_segment(catalog, first, &it->start) &&
+            !is_mixed(catalog, it->start)) {
+            /* One that two archives share cannot count as complete. */
+            const bool is_shared = catalog_find_source(catalog, first) !=
+                                   catalog_find_source(catalog, PHRASE("%sFFFFFFFF", name));
+            it->state = is_shared ? DIRECTORY_WANTED : DIRECTORY_SEEN;
+            catalog->n_directories++;
+        }
     }
     qsort(catalog->directories, catalog->n_directories, sizeof(struct directory), compare);
 }
@@ -174,7 +263,8 @@ void catalog_add_segments(struct catalog *catalog, json_t *listing)
         all[catalog->n_segments].archived_ms = (int64_t)(json_count_at(file, "time") & UINT32_MAX) * 1000;
         catalog->n_segments +=
             !ends_with(name, ".tmp") && /* pgBackRest renames a file when it is complete. */
-            catalog_parse_segment(catalog, name, &all[catalog->n_segments].start);
+            catalog_parse_segment(catalog, name, &all[catalog->n_segments].start) &&
+            !is_mixed(catalog, all[catalog->n_segments].start);
     }
     free(catalog->segments);
     catalog->segments = all;
@@ -245,9 +335,7 @@ static struct position find_segment(const struct catalog *catalog, uint64_t lsn)
 
 char *catalog_name_segment(const struct catalog *catalog, uint64_t lsn, char ret_name[WAL_FILE_SIZE])
 {
-    return text_format(ret_name, WAL_FILE_SIZE, "%08" PRIX32 "%08" PRIX32 "%08" PRIX32,
-                       find_segment(catalog, lsn).timeline, (uint32_t)(lsn >> 32),
-                       (uint32_t)((lsn & UINT32_MAX) / catalog->segment_bytes));
+    return name_segment(catalog, find_segment(catalog, lsn), ret_name);
 }
 
 static uint64_t round_up(const struct catalog *catalog, uint64_t lsn)
@@ -304,6 +392,10 @@ void catalog_shun(struct catalog *catalog, uint64_t lsn)
 
 bool catalog_is_in_history(const struct catalog *catalog, const struct backup *backup)
 {
+    if (!is_in_own_source(catalog, backup) ||
+        is_mixed(catalog, (struct position){backup->end.timeline, backup->end.lsn - 1})) {
+        return false;
+    }
     for (size_t i = 0; i < catalog->n_forks; i++) {
         if (catalog->forks[i].timeline == backup->end.timeline) {
             return i + 1 == catalog->n_forks || backup->end.lsn <= catalog->forks[i + 1].lsn;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -11,9 +12,15 @@
 
 enum { AT_ONCE = 16 };
 
-#define LIST(repository, catalog, rest)                                                                      \
-    ARGUMENTS("repo-ls", TEXT("archive/%s/%s%s", (repository)->stanza, (catalog)->archive_id, (rest)),       \
-              "--output=json")
+struct repository listing_aim(const struct repository *repository, const struct catalog *catalog,
+                              size_t source)
+{
+    struct repository aimed = *repository;
+    if (source > 0) {
+        (void)memcpy(aimed.branch, catalog->sources[source - 1].branch, sizeof aimed.branch);
+    }
+    return aimed;
+}
 
 static json_t *decode(char *text)
 {
@@ -22,11 +29,19 @@ static json_t *decode(char *text)
     return json;
 }
 
+json_t *listing_list(struct job *job, const struct repository *repository, const char *archive_id,
+                     const char *directory, char ret_error[PHRASE_SIZE])
+{
+    const char *path =
+        TEXT("archive/%s/%s%s%s", repository->stanza, archive_id, *directory != '\0' ? "/" : "", directory);
+    return decode(
+        pgbackrest_try_to_read(job, repository, ARGUMENTS("repo-ls", path, "--output=json"), ret_error));
+}
+
 json_t *listing_open(struct job *job, const struct repository *repository, struct catalog *catalog,
                      char ret_error[PHRASE_SIZE])
 {
-    json_t *listing =
-        decode(pgbackrest_try_to_read(job, repository, LIST(repository, catalog, ""), ret_error));
+    json_t *listing = listing_list(job, repository, catalog->archive_id, "", ret_error);
     catalog_read_directories(catalog, listing);
     return listing;
 }
@@ -40,23 +55,50 @@ struct errand {
     pid_t pid;
 };
 
+/* The history's files in that @directory, from each archive that has some. NULL: see @ret_error. */
+static json_t *list_history(struct job *job, const struct repository *repository,
+                            const struct catalog *catalog, const char *directory, char ret_error[PHRASE_SIZE])
+{
+    json_t *all = json_object(), *file;
+    const char *name;
+    for (size_t source = 0; source <= catalog->n_sources; source++) {
+        const char *archive_id = source == 0 ? catalog->archive_id : catalog->sources[source - 1].archive_id;
+        if (*archive_id == '\0' || !catalog_source_has_directory(catalog, source, directory)) {
+            continue;
+        }
+        const struct repository aimed = listing_aim(repository, catalog, source);
+        json_t *listing = listing_list(job, &aimed, archive_id, directory, ret_error);
+        if (listing == NULL) {
+            json_decref(all);
+            return NULL;
+        }
+        json_object_foreach(listing, name, file)
+        {
+            if (catalog_find_source(catalog, name) == source) {
+                (void)json_object_set(all, name, file);
+            }
+        }
+        json_decref(listing);
+    }
+    return all;
+}
+
 static void begin(struct job *job, const struct repository *repository, const struct catalog *catalog,
                   struct errand *errand)
 {
     char error[PHRASE_SIZE];
     const struct position start = errand->directory->start;
-    (void)text_format(errand->path, sizeof errand->path, "/%08" PRIX32 "%08" PRIX32, start.timeline,
+    (void)text_format(errand->path, sizeof errand->path, "%08" PRIX32 "%08" PRIX32, start.timeline,
                       (uint32_t)(start.lsn >> 32));
     errand->fd = memfd_create("listing", MFD_CLOEXEC);
     errand->pid = fork();
     if (errand->pid == 0) {
         job->has_answered = true;
         job->on_failure = job->on_try_later = NULL;
-        const char *text =
-            prctl(PR_SET_PDEATHSIG, SIGKILL) == 0
-                ? pgbackrest_try_to_read(job, repository, LIST(repository, catalog, errand->path), error)
-                : NULL;
-        _exit(text == NULL || !write_all(errand->fd, text));
+        const json_t *listing = prctl(PR_SET_PDEATHSIG, SIGKILL) == 0
+                                    ? list_history(job, repository, catalog, errand->path, error)
+                                    : NULL;
+        _exit(listing == NULL || !write_all(errand->fd, json_dumps(listing, JSON_COMPACT)));
     }
 }
 
@@ -73,8 +115,7 @@ static bool list_some(struct job *job, const struct repository *repository, stru
                               : NULL;
         (void)close(it->fd);
         if (listing == NULL && is_listed) {
-            listing = decode(
-                pgbackrest_try_to_read(job, repository, LIST(repository, catalog, it->path), ret_error));
+            listing = list_history(job, repository, catalog, it->path, ret_error);
         }
         is_listed &= json_object_update_new(all, listing) == 0;
         it->directory->state = is_listed ? DIRECTORY_LISTED : DIRECTORY_WANTED;

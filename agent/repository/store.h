@@ -3,12 +3,14 @@
 #define AGENT_STORE_H
 
 #include "agent/worker/job.h"
+#include "cluster/branch.h"
 #include "cluster/repository.h"
 
 struct repository {
     const char *id, *location, *stanza;
     json_t *definition;
-    char config[PATH_MAX]; /* For --config. */
+    char config[PATH_MAX];                              /* For --config. */
+    char branch[BRANCH_NAME_SIZE], origin[ORIGIN_SIZE]; /* The name of the branch, and its text. */
 };
 
 /* NULL unless the file of @id is there and has that id. */

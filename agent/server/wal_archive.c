@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/repository/store.h"
+#include "agent/repository/embargo.h"
 #include "agent/server/primary.h"
 #include "agent/server/server.h"
 #include "agent/settings.h"
@@ -18,7 +18,9 @@
 #include "cluster/passwords.h"
 #include "cluster/repository.h"
 
-enum { STALL_MS = 60000 };
+#define UNCOMPARED "the primary has yet to compare the backup repository with its WAL"
+
+enum { STALL_MS = 60000, EMBARGO_MS = 5000, ASK_AGAIN_MS = 200 };
 
 static char *ask(struct job *job, const char *sql, char ret_error[PHRASE_SIZE])
 {
@@ -102,6 +104,65 @@ bool wal_archive_exists(struct job *job)
     return find_source(job) != NULL;
 }
 
+/* --- Which branch. This node may have been away when the cluster began one, so only the primary can tell. */
+
+/* The note of agent/repository/embargo.h. NULL: see @ret_error. */
+static json_t *ask_note(struct job *job, char ret_error[PHRASE_SIZE])
+{
+    char *text =
+        ask(job, "SELECT convert_from(pg_read_binary_file('" EMBARGO_NOTE "', 0, 1024, true), 'SQL_ASCII')",
+            ret_error);
+    json_t *note = text != NULL ? json_loads(*text != '\0' ? text : "{}", 0, NULL) : NULL;
+    if (text != NULL && note == NULL) {
+        (void)text_format(ret_error, PHRASE_SIZE, "the primary's " EMBARGO_NOTE " is damaged");
+    }
+    free(text);
+    return note;
+}
+
+bool wal_archive_ask_branch(struct job *job, char ret_name[BRANCH_NAME_SIZE], char ret_error[PHRASE_SIZE])
+{
+    for (const uint64_t end_ms = clock_now_ms() + EMBARGO_MS; clock_now_ms() < end_ms;) {
+        json_t *note = ask_note(job, ret_error);
+        if (note == NULL) {
+            return false;
+        }
+        const bool is_known = *json_text_at(note, "from") == '\0';
+        (void)branch_name(json_text_at(note, "branch"), ret_name);
+        json_decref(note);
+        if (is_known) {
+            return true;
+        }
+        job_wait(job, ASK_AGAIN_MS, UNCOMPARED);
+    }
+    (void)text_format(ret_error, PHRASE_SIZE, UNCOMPARED);
+    return false;
+}
+
+json_t *wal_archive_locate(struct job *job, const json_t *source, char ret_error[PHRASE_SIZE])
+{
+    json_t *located = json_deep_copy(source);
+    if (*json_text_at(source, "stanza") != '\0' &&
+        json_object_set_new(located, "note", ask_note(job, ret_error)) != 0) {
+        json_decref(located);
+        return NULL;
+    }
+    return located;
+}
+
+/* The repo1-path that has the file @name of the primary's history. */
+static char *find_path(const struct job *job, const json_t *source, const char *name, char ret_path[PATH_MAX])
+{
+    struct origin origin;
+    char branch[BRANCH_NAME_SIZE];
+    const char *text = json_text_at(json_object_get(source, "note"), "branch");
+    const bool is_earlier = origin_parse(text, &origin) && strcmp(name, origin.fork) < 0;
+    json_t *definition = load_repository(job);
+    (void)branch_path(definition, is_earlier ? origin.source : branch_name(text, branch), ret_path);
+    json_decref(definition);
+    return ret_path;
+}
+
 /* --- One file */
 
 struct transfer {
@@ -154,8 +215,9 @@ static int run_source(struct job *job, const json_t *source, const char *name, c
         .arguments =
             *stanza != '\0'
                 ? ARGUMENTS("pgbackrest", TEXT("--config=%s/" PGBACKREST_CONFIG, job->config->state_dir),
-                            TEXT("--stanza=%s", stanza), TEXT("--pg1-path=%s", data), "--no-archive-async",
-                            "--io-timeout=10", "archive-get", name, draft)
+                            TEXT("--stanza=%s", stanza), TEXT("--pg1-path=%s", data),
+                            TEXT("--repo1-path=%s", find_path(job, source, name, script)),
+                            "--no-archive-async", "--io-timeout=10", "archive-get", name, draft)
                 : ARGUMENTS("sh", "-c",
                             compose_script(job, json_text_at(source, "command"), name, draft, script),
                             job->data),
@@ -185,6 +247,11 @@ enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const 
                                    char ret_error[PHRASE_SIZE])
 {
     char ignored[PHRASE_SIZE];
+    const char *uncompared = json_text_at(json_object_get(source, "note"), "from");
+    if (*uncompared != '\0' && strcmp(name, uncompared) >= 0) {
+        (void)text_format(ret_error, PHRASE_SIZE, "%s: " UNCOMPARED, name);
+        return FETCH_FAILED;
+    }
     const int status = run_source(job, source, name, path, ret_error);
     if (status <= 0 || *json_text_at(source, "stanza") != '\0') {
         return status == 0 ? FETCH_DONE : status == 1 ? FETCH_MISSING : FETCH_FAILED;
@@ -212,9 +279,13 @@ static _Noreturn void fail_to_read(struct job *job, const char *error)
 bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path)
 {
     char error[PHRASE_SIZE];
-    const json_t *source = find_source(job);
+    if (find_source(job) == NULL) {
+        return false;
+    }
+    json_t *source = wal_archive_locate(job, find_source(job), error);
     const enum fetch_outcome outcome =
-        source != NULL ? wal_archive_get(job, source, segment_name, path, error) : FETCH_MISSING;
+        source != NULL ? wal_archive_get(job, source, segment_name, path, error) : FETCH_FAILED;
+    json_decref(source);
     if (outcome == FETCH_FAILED && strcmp(job->verb, "reclone") != 0) { /* A clone can do without. */
         fail_to_read(job, error);
     }

@@ -6,6 +6,7 @@
 #define AGENT_WAL_ARCHIVE_H
 
 #include "agent/worker/job.h"
+#include "cluster/branch.h"
 
 /* Is there an archive that the node can read? Never on PostgreSQL 13, where the controllers could not close it again.
  * It asks the primary once, and never the store. */
@@ -14,6 +15,9 @@ bool wal_archive_exists(struct job *job);
 /* Copies one file, by its exact name, to the absolute @path. False: there is no archive, or it lacks the file. If the store
  * fails, so does a rejoin, with archive_unreadable. An operator's command may need the node's files to be in their place. */
 bool wal_archive_fetch(struct job *job, const char *segment_name, const char *path);
+
+/* The branch of pgregent's backups that has the primary's history. False: see @ret_error. */
+bool wal_archive_ask_branch(struct job *job, char ret_name[BRANCH_NAME_SIZE], char ret_error[PHRASE_SIZE]);
 
 /* Makes the reader (wal_reader.h) the restore_command of the stopped standby in @directory, in place of any other value in
  * its postgresql.auto.conf. Does nothing unless wal_archive_exists(). It is safe and cheap after any repair, because the
@@ -48,7 +52,10 @@ json_t *wal_archive_read_report(const struct job *job);
 
 enum fetch_outcome { FETCH_DONE, FETCH_MISSING, FETCH_FAILED };
 
-/* @path exists only after FETCH_DONE. */
+/* A copy of @source that knows where the primary has archived what it has removed so far. NULL: see @ret_error. */
+json_t *wal_archive_locate(struct job *job, const json_t *source, char ret_error[PHRASE_SIZE]);
+
+/* @source is such a copy. @path exists only after FETCH_DONE. */
 enum fetch_outcome wal_archive_get(struct job *job, const json_t *source, const char *name, const char *path,
                                    char ret_error[PHRASE_SIZE]);
 

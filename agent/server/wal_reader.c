@@ -105,13 +105,15 @@ static uint64_t find_kept_from(const struct reader *reader, struct job *job, con
 
 static void fetch(const struct reader *reader, struct job *job)
 {
-    const json_t *source = json_object_get(reader->order, "source");
     const uint64_t bytes = reader->wal.segment_bytes;
     char error[PHRASE_SIZE] = "", name[SEGMENT_NAME_SIZE];
     const json_t *last = wal_archive_read_report(job);
     const uint64_t kept_from = find_kept_from(reader, job, last, error);
     (void)tree_remove(SPOOL);
-    if (reader->at.lsn / bytes >= kept_from) {
+    const json_t *source = reader->at.lsn / bytes < kept_from
+                               ? wal_archive_locate(job, json_object_get(reader->order, "source"), error)
+                               : NULL;
+    if (source == NULL) {
         report(reader, last, kept_from, "error", error);
         return;
     }

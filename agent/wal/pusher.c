@@ -63,7 +63,12 @@ void pusher_end(const struct agent_config *config)
     for (size_t i = pusher_find(config, &found); i > 0; i--) {
         (void)kill(found.pids[i - 1], SIGKILL);
     }
-    (void)tree_remove(path);
+    glob_t spools = {0};
+    (void)glob(TEXT("%s/*/archive", path), GLOB_NOSORT, NULL, &spools);
+    for (size_t i = 0; i < spools.gl_pathc; i++) {
+        (void)tree_remove(spools.gl_pathv[i]);
+    }
+    globfree(&spools);
 }
 
 void pusher_forget_done(const struct agent_config *config, const char *data)

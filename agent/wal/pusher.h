@@ -10,7 +10,7 @@
 #include "agent/files.h"
 #include "agent/postmaster.h"
 
-/* The directory that has a spool for each repository. */
+/* The directory that has a spool and the locks for each repository. */
 char *pusher_locate(const struct agent_config *config, char ret_path[PATH_MAX]);
 
 /* Finds it with its workers. */

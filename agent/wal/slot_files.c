@@ -73,10 +73,10 @@ static bool rename_slot(const char *data, const char *node, enum slot_state from
 }
 
 /* At a boot the agent's unit has only just been started. A container starts the agent after the server. */
-static bool has_agent(const struct agent_config *config)
+bool slot_files_await_agent(const struct agent_config *config)
 {
-    for (unsigned waited_ms = 0; !container_is_here() && !lock_agent_is_running(config->state_dir);
-         waited_ms += LOOK_EVERY_MS) {
+    static unsigned waited_ms; /* One start asks twice. */
+    for (; !container_is_here() && !lock_agent_is_running(config->state_dir); waited_ms += LOOK_EVERY_MS) {
         if (waited_ms >= AGENT_START_MS || !path_exists(config->run_dir)) {
             return false;
         }
@@ -97,7 +97,7 @@ void slot_files_hold(const struct agent_config *config)
     }
     health_read_memory(config, &memory);
     const unsigned n = memory.n_peers;
-    if (n == 0 || !has_agent(config)) {
+    if (n == 0 || !slot_files_await_agent(config)) {
         return;
     }
     for (unsigned i = 0; i < n; i++) {

@@ -12,6 +12,7 @@ static const struct field plan_fields[] = {FIELD_TEXT(struct restore_plan, to),
                                            FIELD_U64(struct restore_plan, size_bytes),
                                            FIELD_U64(struct restore_plan, wal_bytes),
                                            FIELD_I64(struct restore_plan, until_ms),
+                                           FIELD_JSON(struct restore_plan, era),
                                            FIELD_END};
 const struct schema restore_plan_schema = SCHEMA("plan", struct restore_plan, plan_fields);
 

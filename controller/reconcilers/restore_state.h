@@ -24,6 +24,7 @@ struct restore_plan {
     uint32_t timeline, present; /* Of the target, and the newest of the cluster that wrote the archive. */
     uint64_t end_lsn, size_bytes, wal_bytes;
     int64_t until_ms;
+    json_t *era; /* agent/backup/eras.h */
 };
 
 /* The result of the task that makes the first copy. */

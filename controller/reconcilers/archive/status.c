@@ -78,7 +78,7 @@ static void report_stall(const char *primary, const struct archiver *archiver,
         PROBLEM(.code = "archive_stalled", .subject = primary, .message = message, .detail = detail,
                 .hint =
                     archiver->has_conflict
-                        ? "The repository has that file with other contents, as after a restore of the hosts from VM backups. Move to a new repository: see docs/vm-backups.md."
+                        ? "The repository has that file with other contents, as after a restore of the hosts from VM backups. Archiving goes on in a new branch of it, once backups are set up."
                         : "Check archive_command and the server log on that node."));
 }
 

@@ -55,6 +55,7 @@ void followers_start_copy(struct backups *backups, struct runner *runner, const 
         "beside", restore->beside, "in_place", restore->in_place, "staging", restore->staging, "to",
         restore->plan.to, "backup", restore->plan.backup, "timeline", (json_int_t)restore->plan.timeline,
         "end_lsn", (json_int_t)restore->plan.end_lsn, "marked_ms", (json_int_t)restore->marked_ms);
+    (void)json_object_set(arguments, "era", restore->plan.era);
     (void)json_object_update_new(arguments, more);
     const bool surrenders = restore->in_place && backups->copies[node].surrendered != restore->id;
     (void)json_object_set_new(arguments, "surrenders", json_boolean(surrenders));

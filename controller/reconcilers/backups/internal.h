@@ -19,12 +19,14 @@
  *     restored     the id of the last restore that it has asked a backup for; restored_ms: when
  *     timelines    names of promotions (cluster/promotion.h); timelines_of: their system identifier; timeline_epoch: of the last
  *     release_change   the last that the stanza has followed (upgrade_name_change())
+ *     branching    {of: the stanza and location, branch, grafts} (cluster/branch.h)
  *     damage_of    the id of the last restore whose damage it has noted */
 #ifndef BACKUPS_INTERNAL_H
 #define BACKUPS_INTERNAL_H
 
 #include "base/json_stream.h"
 #include "base/problem_json.h"
+#include "cluster/branch.h"
 #include "cluster/repository.h"
 #include "controller/reconcilers/restore_state.h"
 #include "controller/reconcilers/runner/call.h"
@@ -56,7 +58,7 @@ struct lane {
 
 struct backups {
     const struct reconciler_host *host;
-    struct runner restore, followers, timelines, upkeep, order;
+    struct runner restore, followers, timelines, branches, upkeep, order;
     struct lane lanes[LANE_NR];
     bool is_asking; /* The restore itself is making a request. */
 
@@ -71,6 +73,11 @@ struct backups {
         unsigned attempts;
     } copies[NODES_MAX]; /* followers.c */
 
+    struct {
+        uint64_t since_ms, due_ms;   /* Since when the node has needed a call, and when the next may go. */
+        struct kept_problem problem; /* Why the last has failed. */
+    } branching[NODES_MAX];          /* branch.c */
+
     /* upkeep.c */
     uint32_t upkept; /* The node of its job. */
     struct {
@@ -84,6 +91,7 @@ struct backups {
     json_t *found; /* An agent's answer to it. */
     nodeset left;  /* The agents that it has yet to ask. */
     uint32_t asked, chosen;
+    nodeset able; /* The other nodes that could make the copy. */
 };
 
 static inline const json_t *backups_memo(const struct backups *backups, const struct core *core,
@@ -119,7 +127,7 @@ const char *backups_node_name(const struct core *core, uint32_t node);
 /* The member "backup" of the agent's status. NULL: the agent does not answer, or is too old. */
 const json_t *backups_ask_agent(const struct backups *backups, const struct core *core, uint32_t node);
 nodeset backups_find_agents(const struct backups *backups, const struct core *core);
-/* Those that use the repository of @memo. */
+/* Those that use the repository of @memo, in its branch. A primary with an embargo is not among them. */
 nodeset backups_find_users(const struct backups *backups, const struct core *core, const json_t *memo);
 /* The task @id in @slot there, or NULL. */
 const json_t *backups_find_task(const struct backups *backups, const struct core *core, uint32_t node,
@@ -167,10 +175,20 @@ void schedule_note_damage(json_t *next, const json_t *damage);
 /* Takes the catalog from the @result of the task @id. */
 void schedule_note_catalog(json_t *next, const json_t *result, uint64_t id);
 
+/* --- branch.c. All take a BACKUPS_MEMO, and @next is about to be stored. */
+
+const char *branch_of(const json_t *memo);
+const json_t *branch_list_grafts(const json_t *memo);
+void branch_note(json_t *next, const char *branch);
+/* A restore from that @era (agent/backup/eras.h) has begun @timeline. */
+void branch_note_graft(json_t *next, const json_t *era, uint32_t timeline);
+/* Why the primary does not archive, if it has an embargo. */
+void branch_report(const struct backups *backups, const struct core *core, struct reconciler_report *report);
+
 /* --- The runners */
 
 extern const struct operation tasks_operation, restore_operation, upkeep_operation;
-extern const struct operation followers_operation, timelines_operation;
+extern const struct operation followers_operation, timelines_operation, branches_operation;
 
 /* Asks for a task of @kind in @memo, which is about to be stored. */
 void schedule_want(json_t *memo, const char *kind);

@@ -35,10 +35,11 @@ nodeset backups_find_users(const struct backups *backups, const struct core *cor
 {
     nodeset nodes = 0;
     for (uint32_t i = 0; i < core->n_slots; i++) {
-        nodes |=
-            json_text_is(backups_ask_agent(backups, core, i), "repository", json_text_at(memo, "repository"))
-                ? NODE_BIT(i)
-                : 0;
+        const json_t *said = backups_ask_agent(backups, core, i);
+        const bool uses = json_text_is(said, "repository", json_text_at(memo, "repository")) &&
+                          json_text_is(said, "branch", branch_of(memo)) &&
+                          (i != core->record.primary || json_object_get(said, "embargo") == NULL);
+        nodes |= uses ? NODE_BIT(i) : 0;
     }
     return nodes;
 }
@@ -91,6 +92,15 @@ bool backups_lack_repository(const struct backups *backups, const struct core *c
 {
     const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO),
                  *said = backups_ask_agent(backups, core, node);
+    if (said != NULL && *branch_of(memo) != '\0' && json_object_get(said, "branch") == NULL) {
+        problem_keep(
+            ret_why,
+            PROBLEM(.code = "agent_outdated", .subject = backups_node_name(core, node),
+                    .message = PHRASE("the agent of %s is too old for the branch of the backup repository",
+                                      backups_node_name(core, node)),
+                    .hint = "Upgrade pgregent there, and restart pgregent-agent."));
+        return true;
+    }
     if (memo == NULL || said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository")) ||
         *backups->nodes[node].problem.message == '\0') {
         return false;
@@ -164,16 +174,20 @@ static json_t *describe_own(const struct backups *backups, const struct core *co
     struct archive_progress progress;
     progress_read(backups_memo(backups, core, ARCHIVE_MEMO), &progress);
     const uint64_t archived = progress.segment * progress.segment_bytes;
-    return memo == NULL ? NULL
-                        : json_pack("{s:s, s:s, s:o*, s:I, s:b, s:o*, s:s, s:I}", "location",
-                                    json_text_at(shown, "location"), "stanza", json_text_at(shown, "stanza"),
-                                    "timelines",
-                                    is_current ? json_deep_copy(json_object_get(memo, "timelines")) : NULL,
-                                    "archived_lsn", (json_int_t)archived, "is_archiving",
-                                    archived != 0 && backups_primary_is_up(core), "damaged",
-                                    json_deep_copy(json_object_get(memo, "damaged")), "gap",
-                                    json_text_at(catalog, "gap"), "surveyed_lsn",
-                                    (json_int_t)json_count_at(catalog, "end_lsn"));
+    const json_t *embargo =
+        json_object_get(backups_ask_agent(backups, core, core->record.primary), "embargo");
+    if (memo == NULL) {
+        return NULL;
+    }
+    return json_pack(
+        "{s:s, s:s, s:o*, s:I, s:b, s:o*, s:s, s:I, s:s, s:o*, s:b, s:I}", "location",
+        json_text_at(shown, "location"), "stanza", json_text_at(shown, "stanza"), "timelines",
+        is_current ? json_deep_copy(json_object_get(memo, "timelines")) : NULL, "archived_lsn",
+        (json_int_t)archived, "is_archiving", archived != 0 && backups_primary_is_up(core), "damaged",
+        json_deep_copy(json_object_get(memo, "damaged")), "gap", json_text_at(catalog, "gap"), "surveyed_lsn",
+        (json_int_t)json_count_at(catalog, "end_lsn"), "branch", branch_of(memo), "grafts",
+        is_current ? json_deep_copy(branch_list_grafts(memo)) : NULL, "is_failing", progress.is_failing,
+        "parted_ms", (json_int_t)(backups_primary_is_up(core) ? json_count_at(embargo, "since_ms") : 0));
 }
 
 void backups_call(struct backups *backups, struct runner *runner, uint32_t node, const json_t *holder,
@@ -190,6 +204,9 @@ void backups_call(struct backups *backups, struct runner *runner, uint32_t node,
             json_sprintf("%" PRIu64, record->system_identifier), "cluster_timeline",
             (json_int_t)(record->n_timelines > 0 ? record->timelines[record->n_timelines - 1].number : 0)));
     (void)json_object_set_new(arguments, "own", describe_own(backups, core));
+    /* The primary may have begun a branch while it archived its mark, which the memo has yet to follow. */
+    (void)json_object_set(json_object_get(arguments, "own"), "branch",
+                          json_object_get(arguments, "marked_branch"));
     job_prepare_call(&runner->job, strcmp(action, AGENT_RESTORE) == 0 ? AGENT_RESTORE : AGENT_BACKUP,
                      arguments);
     job_run(&runner->job, run_agent_call, node, timeout_ms, false);

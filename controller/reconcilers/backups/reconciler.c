@@ -78,6 +78,7 @@ static void open_backups(void *self, const struct reconciler_scope *scope)
     runner_open(&backups->restore, scope, &restore_operation, backups);
     runner_open(&backups->followers, scope, &followers_operation, backups);
     runner_open(&backups->timelines, scope, &timelines_operation, backups);
+    runner_open(&backups->branches, scope, &branches_operation, backups);
     for (size_t i = 0; i < LANE_NR; i++) {
         backups->lanes[i] = (struct lane){.backups = backups, .names = &lane_names[i]};
         runner_open(&backups->lanes[i].runner, scope, &tasks_operation, &backups->lanes[i]);

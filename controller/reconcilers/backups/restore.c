@@ -293,11 +293,12 @@ static void step_installing(struct round *round)
     } else if (runner->stage == INSTALL) {
         runner->stage = INSTALLED;
         runner_say(runner, "%s", runner->failures == 0 ? "" : PHRASE("%s", runner->waits_for));
-        backups_call(
-            round->backups, runner, round->node, backups_memo(round->backups, round->core, RESTORE_MEMO),
-            AGENT_RESTORE,
-            json_pack("{s:I, s:b}", "id", (json_int_t)round->state.id, "staging", round->state.staging),
-            INSTALL_MS);
+        backups_call(round->backups, runner, round->node,
+                     backups_memo(round->backups, round->core, RESTORE_MEMO), AGENT_RESTORE,
+                     json_pack("{s:I, s:b, s:O*}", "id", (json_int_t)round->state.id, "staging",
+                               round->state.staging, "branch",
+                               json_object_get(round->state.plan.era, "home")),
+                     INSTALL_MS);
     } else if (!retries(round)) {
         const unsigned former = round->state.former_timeline;
         runner->stage = RECORD;
@@ -317,6 +318,9 @@ static void step_promoting(struct round *round)
     if (json_count_at(policy, "restored") != round->state.id && (!is_staging || policy != NULL)) {
         json_t *next = schedule_adopt(
             policy, is_staging ? policy : backups_memo(round->backups, core, RESTORE_MEMO), core);
+        if (!is_staging) {
+            branch_note(next, json_text_at(round->state.plan.era, "home"));
+        }
         json_put_number(next, "restored", round->state.id);
         json_put_number(next, "restored_ms", (uint64_t)core->wall_ms);
         (void)json_object_del(next, "task");

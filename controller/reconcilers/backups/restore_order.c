@@ -45,9 +45,18 @@ static bool is_new_kind(const json_t *words)
     return json_flag_at(words, "in_place") || json_flag_at(words, "staging");
 }
 
+/* An agent of 0.5.0 would read the first repository, whatever branch the plan names. */
+static bool knows_branches(const struct backups *backups, const struct core *core, uint32_t node)
+{
+    return json_object_get(backups_ask_agent(backups, core, node), "branch") != NULL;
+}
+
 static bool can_follow(const struct backups *backups, const struct core *core, uint32_t node)
 {
-    return agent_is_current(backups_ask_agent(backups, core, node));
+    const json_t *era = json_object_get(backups->found, "era");
+    const bool is_plain = *json_text_at(era, "home") == '\0' && !json_flag_at(era, "is_past");
+    return agent_is_current(backups_ask_agent(backups, core, node)) &&
+           (is_plain || knows_branches(backups, core, node));
 }
 
 /* The copy for a staging cluster gets WAL of its own, which no other copy can follow. */
@@ -64,13 +73,25 @@ static void choose_followers(const struct backups *backups, const struct core *c
 }
 
 /* Rather a standby: the copy costs disk and processors, and a restore that is given up then leaves the primary whole. */
+static void take_next_able(struct backups *backups, const struct core *core)
+{
+    const nodeset able = backups->able, others = able & ~NODE_BIT(core->record.primary);
+    backups->chosen = backups_choose_standby(core, able);
+    if (backups->chosen == NO_NODE) {
+        backups->chosen = (uint32_t)__builtin_ctz(others != 0 ? others : able);
+    }
+    backups->able &= ~NODE_BIT(backups->chosen);
+}
+
 static bool choose_node(struct backups *backups, const struct core *core)
 {
+    const bool is_branched = *branch_of(backups_memo(backups, core, BACKUPS_MEMO)) != '\0';
     const char *name = json_text_at(backups->words, "node");
     const uint32_t named = record_find(&core->record, name);
     nodeset able = backups_find_agents(backups, core);
     for (uint32_t i = 0; i < core->n_slots; i++) {
         able &= json_flag_at(backups->words, "beside") || may_lead(core, i) ? able : ~NODE_BIT(i);
+        able &= !is_branched || knows_branches(backups, core, i) ? able : ~NODE_BIT(i);
     }
     for (uint32_t i = 0; i < core->n_slots && is_new_kind(backups->words); i++) {
         const char *node = backups_node_name(core, i);
@@ -103,10 +124,8 @@ static bool choose_node(struct backups *backups, const struct core *core)
                         "--in-place needs a standby.",
                     .hint = PHRASE("Run \"pgregent status %s\".", core->cluster)));
     }
-    const nodeset others = able & ~NODE_BIT(core->record.primary);
-    backups->chosen = backups_choose_standby(core, able);
-    backups->chosen =
-        backups->chosen != NO_NODE ? backups->chosen : (uint32_t)__builtin_ctz(others != 0 ? others : able);
+    backups->able = able;
+    take_next_able(backups, core);
     return true;
 }
 
@@ -195,9 +214,10 @@ static void ask_for_plan(struct backups *backups, const struct core *core)
     backups->left =
         json_flag_at(words, "beside") ? 0 : backups_find_agents(backups, core) & ~NODE_BIT(backups->chosen);
     backups_call(backups, &backups->order, backups->chosen, words, "plan",
-                 json_pack("{s:b, s:b, s:I, s:s, s:s, s:I, s:b, s:I}", "staging",
-                           json_flag_at(words, "staging"), "in_place", json_flag_at(words, "in_place"),
-                           "marked_lsn", (json_int_t)json_count_at(words, "marked_lsn"), "to",
+                 json_pack("{s:O*, s:b, s:b, s:I, s:s, s:s, s:I, s:b, s:I}", "marked_branch",
+                           json_object_get(words, "marked_branch"), "staging", json_flag_at(words, "staging"),
+                           "in_place", json_flag_at(words, "in_place"), "marked_lsn",
+                           (json_int_t)json_count_at(words, "marked_lsn"), "to",
                            json_text_at(words, "target"), "backup", json_text_at(words, "backup"), "timeline",
                            (json_int_t)json_count_at(words, "timeline"), "beside",
                            json_flag_at(words, "beside"), "marked_ms",
@@ -274,12 +294,20 @@ void order_restore(struct backups *backups, const struct core *core)
                         is_own ? json_count_at(runner->job.result, "time_ms") : 0);
         json_put_number(backups->words, "marked_lsn",
                         lsn_parse(json_text_at(runner->job.result, "lsn"), &lsn) ? lsn : 0);
+        (void)json_object_set(backups->words, "marked_branch", json_object_get(runner->job.result, "branch"));
         (void)json_object_set_new(backups->words, "is_behind",
                                   json_boolean(is_own && runner->job.code != ERR_OK));
         ask_for_plan(backups, core);
         return;
     case PLANNED:
     case MEASURED:
+        /* Another host may have the release of the backup. */
+        if (runner->stage == PLANNED && runner->job.code != ERR_OK && backups->able != 0 &&
+            strcmp(runner->job.problem.code, "program_missing") == 0) {
+            take_next_able(backups, core);
+            ask_for_plan(backups, core);
+            return;
+        }
         backups->found = backups->found != NULL ? backups->found : json_incref(runner->job.result);
         backups->has_met_gap |=
             is_own && runner->job.code != ERR_OK && strcmp(runner->job.problem.code, "backup_gap") == 0;

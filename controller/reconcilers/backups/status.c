@@ -131,10 +131,9 @@ static json_t *report_nodes(const struct backups *backups, const struct core *co
         if (json_object_get(said, "bad_page") != NULL) {
             report_bad_page(core, i, json_object_get(said, "bad_page"), report);
         }
-        if (said == NULL || json_text_is(said, "repository", json_text_at(memo, "repository"))) {
-            continue;
+        if (said != NULL && !json_text_is(said, "repository", json_text_at(memo, "repository"))) {
+            (void)json_array_append_new(pending, json_string(name));
         }
-        (void)json_array_append_new(pending, json_string(name));
         if (backups_lack_repository(backups, core, i, &why)) {
             problem_list_add(report->problems, REPORT_WARNING, name, problem_borrow(&why));
         }
@@ -258,6 +257,18 @@ static void suggest_restore(const struct backups *backups, const struct core *co
     }
 }
 
+static json_t *show_earlier(const json_t *catalog)
+{
+    json_t *spans = json_array();
+    JSON_EACH (era, json_object_get(catalog, "earlier")) {
+        (void)json_array_append_new(
+            spans, json_pack("{s:o, s:o, s:o, s:o}", "from", report_time(json_time_at(era, "from_ms")),
+                             "until", report_time(json_time_at(era, "until_ms")), "version",
+                             show_member(era, "version"), "location", show_member(era, "location")));
+    }
+    return spans;
+}
+
 static void report_policy(const struct backups *backups, const struct core *core, const json_t *memo,
                           struct reconciler_report *report)
 {
@@ -289,8 +300,14 @@ static void report_policy(const struct backups *backups, const struct core *core
                          show_wait(backups, core, memo), "last", show_last(memo), "pending_nodes",
                          report_nodes(backups, core, memo, report)));
     (void)json_object_set(shown, "repository_id", json_object_get(memo, "repository"));
+    (void)json_object_set_new(shown, "earlier", show_earlier(catalog));
+    (void)json_object_set_new(
+        shown, "branch", fields_encode_optional(branch_name(branch_of(memo), (char[BRANCH_NAME_SIZE]){0})));
     report_member(report, "backups", shown);
-    report_foreign_timeline(core, catalog, report);
+    branch_report(backups, core, report);
+    if (json_object_get(backups_ask_agent(backups, core, core->record.primary), "embargo") == NULL) {
+        report_foreign_timeline(core, catalog, report);
+    }
     if (from_ms != 0) {
         suggest_restore(backups, core, report);
     }
@@ -401,7 +418,7 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
                                ? json_object_get(task, "result")
                                : NULL;
     return json_pack(
-        "{s:I, s:s, s:o, s:o, s:s, s:s, s:s, s:b, s:b, s:o, s:o, s:o, s:o?, s:o, s:o, s:o?, s:o?, s:b, s:b, s:o?, s:o?}",
+        "{s:I, s:s, s:o, s:o, s:s, s:s, s:s, s:b, s:b, s:o, s:o, s:o, s:o?, s:o, s:o, s:o?, s:o?, s:b, s:b, s:o?, s:o?, s:o}",
         "id", (json_int_t)restore->first_id, "state", restore_step_names[restore->step], "operator",
         fields_encode_optional(restore->operator_name), "time", report_time(restore->time_ms), "node",
         restore->node, "target", restore->plan.to, "backup", restore->plan.backup, "beside", restore->beside,
@@ -412,7 +429,7 @@ static json_t *show_restore(const struct backups *backups, const struct core *co
         restore->former_timeline != 0 ? json_integer(restore->former_timeline) : NULL, "problem",
         json_deep_copy(restore->problem), "in_place", restore->in_place, "staging", restore->staging,
         "dropped_databases", json_deep_copy(restore->copy.dropped_databases), "prepared_transactions",
-        json_deep_copy(restore->copy.prepared_transactions));
+        json_deep_copy(restore->copy.prepared_transactions), "bin_dir", show_member(server, "bin_dir"));
 }
 
 void backups_report(const struct backups *backups, const struct core *core, struct reconciler_report *report)

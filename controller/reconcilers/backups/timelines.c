@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/promotion.h"
+#include "controller/reconcilers/archive/progress.h"
 #include "controller/reconcilers/backups/internal.h"
 
 enum { PROMOTIONS_KEPT = 64, ANNOUNCE_EVERY_MS = MINUTE_MS, RETRY_MS = 10000, IDLE_MS = 100 };
@@ -57,6 +58,11 @@ static json_t *note(const struct backups *backups, const struct core *core, cons
     }
     if (last->timeline == 0) {
         (void)json_object_set_new(next, "timelines", json_array());
+        (void)json_array_clear(json_object_get(json_object_get(next, "branching"), "grafts"));
+    }
+    if (is_restored && !restore.staging && json_flag_at(restore.plan.era, "is_past")) {
+        branch_note_graft(next, restore.plan.era, record->timeline);
+        schedule_want(next, "survey");
     }
     json_t *names = json_object_get(next, "timelines");
     promotion.from_ms = promotion.from_ms > last->from_ms
@@ -90,15 +96,18 @@ bool timelines_are_noted(const struct core *core, const json_t *memo)
            (timeline == NULL || timeline->epoch <= json_count_at(memo, "timeline_epoch"));
 }
 
-static void announce(struct backups *backups, const struct core *core, const json_t *memo)
+/* Nothing is written while the repository may have another history. While archiving fails, the primary's agent looks for one. */
+static void announce(struct backups *backups, const struct core *core, const json_t *memo, bool is_failing)
 {
     const nodeset users = backups_find_users(backups, core, memo);
     const uint32_t primary = core->record.primary;
-    if (users != 0) {
-        backups->announced.due_ms = core->now_ms + ANNOUNCE_EVERY_MS;
-        backups_call(backups, &backups->timelines,
-                     (users & NODE_BIT(primary)) != 0 ? primary : (uint32_t)__builtin_ctz(users), memo,
-                     "announce", json_pack("{s:b}", "is_primary", (users & NODE_BIT(primary)) != 0), CALL_MS);
+    const bool is_primary = (users & NODE_BIT(primary)) != 0;
+    const bool waits = !is_primary && json_text_is(backups_ask_agent(backups, core, primary), "repository",
+                                                   json_text_at(memo, "repository"));
+    if (users != 0 && !waits) {
+        backups->announced.due_ms = core->now_ms + (is_failing ? RETRY_MS : ANNOUNCE_EVERY_MS);
+        backups_call(backups, &backups->timelines, is_primary ? primary : (uint32_t)__builtin_ctz(users),
+                     memo, "announce", json_pack("{s:b}", "is_primary", is_primary), CALL_MS);
     }
 }
 
@@ -127,8 +136,11 @@ static void step(void *self, const struct core *core)
     const json_t *memo = backups_memo(backups, core, BACKUPS_MEMO);
     const struct restore_state restore = backups_restore(backups, core);
     const struct promotion last = find_last(core, memo);
-    const uint64_t hash = text_hash(text_hash(0, json_text_at(memo, "repository")),
-                                    promotion_format(&last, (char[PROMOTION_NAME_SIZE]){0}));
+    struct archive_progress progress;
+    progress_read(backups_memo(backups, core, ARCHIVE_MEMO), &progress);
+    const uint64_t hash =
+        text_hash(progress.is_failing, PHRASE("%s %s %s", json_text_at(memo, "repository"), branch_of(memo),
+                                              promotion_format(&last, (char[PROMOTION_NAME_SIZE]){0})));
     if (runner->has_result) {
         take_answer(backups, core, memo, &last);
     } else if (backups->has_met_gap) {
@@ -144,7 +156,7 @@ static void step(void *self, const struct core *core)
     } else if (hash != backups->announced.hash || core->now_ms >= backups->announced.due_ms) {
         backups->announced.hash = hash;
         backups->announced.due_ms = 0;
-        announce(backups, core, memo);
+        announce(backups, core, memo, progress.is_failing);
     }
 }
 
