@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "agent/backup/actions.h"
+#include "agent/backup/other_release.h"
 #include "agent/backup/scratch.h"
 #include "agent/backup/seek.h"
 #include "agent/backup/task.h"
@@ -48,9 +49,8 @@ void install_remove_copy(struct job *job)
 static void take_version(struct job *job, const struct scratch *scratch)
 {
     char version[16];
-    node_set_version(
-        job, (unsigned)strtoul(file_head(TEXT("%s/PG_VERSION", scratch->data), version, sizeof version), NULL,
-                               10));
+    release_aim(job, (unsigned)strtoul(
+                         file_head(TEXT("%s/PG_VERSION", scratch->data), version, sizeof version), NULL, 10));
 }
 
 static json_t *make_replayed(struct job *job, struct scratch *scratch)

@@ -21,6 +21,7 @@
 #include "agent/process/ports.h"
 #include "agent/process/revocations.h"
 #include "agent/process/verbs.h"
+#include "agent/repository/embargo.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/server.h"
 #include "agent/server/wal_reader.h"
@@ -149,6 +150,7 @@ static void on_slots_held(uv_signal_t *handle, int signal)
     (void)handle;
     (void)signal;
     comparison_begin(&agent);
+    archive_check_begin(&agent);
 }
 
 static void watch_signals(void)
@@ -170,7 +172,8 @@ static void watch_signals(void)
 static int claim_state_dir(struct error *err)
 {
     const char *directory = agent.config.state_dir;
-    if ((mkdir(directory, 0700) == 0 || errno == EEXIST) && lock_as_agent(directory)) {
+    if ((mkdir(directory, 0700) == 0 || errno == EEXIST) && lock_take(directory, EMBARGO_AGENT_LOCK) >= 0 &&
+        lock_as_agent(directory)) {
         (void)mkdir(agent.config.run_dir, 0700); /* Those who need it complain. */
         return ERR_OK;
     }
@@ -241,6 +244,7 @@ static int serve_unit(int option)
     }
     if (option == 'B') {
         slot_files_hold(&agent.config);
+        embargo_before_start(&agent.config);
         role_rules_prepare(&agent.config);
         server_close_port(&agent.config);
         return EXIT_SUCCESS;

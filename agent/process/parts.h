@@ -46,6 +46,10 @@ void own_database_grant(const struct agent *agent, bool has_policy);
 void comparison_begin(struct agent *agent);
 void comparison_hear_peer(const struct peer_report *report);
 
+/* Has a primary's embargo examined (agent/repository/embargo.h). Every second; the second when a server starts. */
+void archive_check_tick(struct agent *agent);
+void archive_check_begin(struct agent *agent);
+
 /* Makes the commits of the primary's subscriptions synchronous. Every second. */
 void subscriptions_tick(const struct agent *agent);
 

@@ -30,6 +30,7 @@ static void on_tick(uv_timer_t *timer)
     verifier_tick(agent);
     restarter_tick(agent);
     trial_watch_tick(agent);
+    archive_check_tick(agent);
     pools_tick(agent);
     own_database_tick(agent);
     own_roles_tick(agent);

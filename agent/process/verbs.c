@@ -273,7 +273,8 @@ void worker_main(void)
     const struct verb *verb = find_verb(job.verb);
     bool settles = strcmp(job.verb, VERB_SETTLE) == 0;
     /* These mostly find nothing to do. */
-    const bool is_routine = json_text_is(job.arguments, "action", "announce");
+    const bool is_routine = json_text_is(job.arguments, "action", "announce") ||
+                            json_text_is(job.arguments, "action", "check_future");
     if ((settles || is_routine || (verb != NULL && verb->access == IGNORES) ||
          strcmp(job.verb, AGENT_READ_ARCHIVE) == 0) &&
         config.log_level == LOG_LEVEL_INFO) {

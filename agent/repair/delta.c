@@ -19,7 +19,7 @@ enum { ATTEMPTS = 2, PUBLISH_EVERY_MS = 500 };
 #define REJECT(delta, ...) (text_format((delta)->obstacle, sizeof(delta)->obstacle, __VA_ARGS__), false)
 
 /* The one of archive_command. A worker serves one request, so it is read once. */
-static const struct repository *find_repository(const struct job *job)
+static struct repository *find_repository(const struct job *job)
 {
     static struct repository repository;
     char id[REPOSITORY_ID_SIZE];
@@ -133,6 +133,9 @@ bool delta_plan(struct job *job, struct primary *primary, struct delta *ret_delt
     }
     if (!wal_archive_exists(job)) {
         return REJECT(ret_delta, "the node could not read the archive");
+    }
+    if (!wal_archive_ask_branch(job, find_repository(job)->branch, ret_delta->obstacle)) {
+        return false;
     }
     char *text = read_info(job, ret_delta, "--output=json");
     json_t *info = text != NULL ? json_loads(text, 0, NULL) : NULL;

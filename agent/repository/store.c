@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "agent/postmaster.h"
+#include "agent/repository/embargo.h"
 #include "agent/wal/pusher.h"
 #include "agent/worker/program.h"
 #include "base/json_stream.h"
@@ -257,6 +258,8 @@ static char *compose_config(struct job *job, const struct repository *repository
     job_require(job, out != NULL, "configure", "pgbackrest");
     options_keep_safe(options, NULL);
     add_defaults(job, options);
+    (void)json_object_set_new(options, "repo1-path",
+                              json_string(branch_path(repository->definition, repository->branch, spool)));
     /* What it has pushed to one repository must not count for the next. Its lock would keep other commands out. */
     suggest(options, "archive-push:spool-path",
             TEXT("%s/%s", pusher_locate(job->config, spool), repository->id));
@@ -384,6 +387,7 @@ void store_open_repository(struct job *job, struct repository *ret_repository)
                                           .location = json_text_at(definition, "location"),
                                           .stanza = json_text_at(definition, "stanza"),
                                           .definition = definition};
+    embargo_choose_branch(job, ret_repository);
     /* A refusal or a dry run must not leave keys on this host. */
     if (json_text_is(job->arguments, "action", "test") || json_text_is(job->arguments, "action", "plan")) {
         char in_use[REPOSITORY_ID_SIZE];
@@ -409,9 +413,11 @@ void store_use_repository(struct job *job, const struct repository *repository)
     struct names names;
     struct stat own, other;
     const char *path = TEXT("%s/" BACKUP_ID_IN_USE, job->config->state_dir);
+    embargo_extend(job, repository);
     write_config(job, repository, TEXT("%s/" PGBACKREST_CONFIG, job->config->state_dir));
     pusher_end(job->config);
     job_require(job, file_replace(path, repository->id, true), "write", path);
+    embargo_keep_branch(job, repository);
     (void)directory_list(STORED(job->config, "", ""), &names);
     for (size_t i = 0; i < names.n; i++) {
         const char *id = TEXT("%.*s", REPOSITORY_ID_SIZE - 1, names.list[i]);

@@ -35,6 +35,10 @@ static int run(struct job *job, const struct repository *repository, const char 
         &all,
         ARGUMENTS("setsid", "pgbackrest", TEXT("--config=%s", repository->config), "--no-log-timestamp",
                   strcmp(arguments[0], "server") != 0 ? TEXT("--stanza=%s", repository->stanza) : NULL));
+    if (strcmp(arguments[0], "server") != 0) {
+        names_add(&all, TEXT("--repo1-path=%s",
+                             branch_path(repository->definition, repository->branch, (char[PATH_MAX]){0})));
+    }
     options_add(&all, arguments);
     program->arguments = (const char *const *)all.list + !job->is_joining;
     program->has_no_deadline = true;

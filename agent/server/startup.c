@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "agent/postmaster.h"
+#include "agent/repository/embargo.h"
 #include "agent/server/journal.h"
 #include "agent/server/planned_stop.h"
 #include "agent/server/proof.h"
@@ -65,6 +66,7 @@ static void run_pg_ctl(struct job *job, bool waits, const char *const *more_opti
 {
     struct names options = {0};
     slot_files_hold(job->config);
+    embargo_before_start(job->config);
     server_close_port(job->config);
     options_add_last(job->config, job->data, &options);
     options_add(&options, more_options);
