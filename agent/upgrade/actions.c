@@ -93,6 +93,8 @@ static uint64_t stop_cleanly(struct job *job, enum control_state state)
 
 static void stop(struct job *job)
 {
+    /* A restore to a time needs a later one in the WAL, and this release will have no further commit. */
+    PQclear(local_try(job, "SELECT pg_create_restore_point('pgregent_upgrade')", &(struct error){0}));
     if (strcmp(side_in_use(), NEW) == 0) { /* For a return to the kept standby. */
         server_stop_fast(job, SHUTDOWN_MS);
         server_write_fence(job);
