@@ -33,4 +33,9 @@ void show_backups(const json_t *backups)
             text_of(running, "node"));
     }
     say("\n");
+    JSON_EACH (span, json_object_get(backups, "earlier")) {
+        say("also restorable: from %s to %s, of PostgreSQL %lld in %s\n", SHOWN_TIME(text_of(span, "from")),
+            SHOWN_TIME(text_of(span, "until")), (long long)number_of(span, "version"),
+            text_of(span, "location"));
+    }
 }

@@ -147,6 +147,9 @@ static void show_list(const json_t *backups, const json_t *list)
                  *failure = json_object_get(survey, "problem");
     say("repository: %s, stanza %s, %skeeps %s\n", text_of(backups, "location"), text_of(backups, "stanza"),
         is_set(backups, "encrypted") ? "encrypted, " : "", text_of(backups, "retention"));
+    if (*text_of(backups, "branch") != '\0') {
+        say("branch: %s\n", text_of(backups, "branch"));
+    }
     if (*text_of(survey, "time") != '\0' && !json_is_object(failure)) {
         say("last read: %s\n", SHOWN_TIME(text_of(survey, "time")));
     }
@@ -163,6 +166,7 @@ static void show_list(const json_t *backups, const json_t *list)
         table_add(table, "%s",
                   is_set(backup, "usable")          ? ""
                   : is_set(backup, "has_bad_pages") ? "has a bad page"
+                  : is_set(backup, "is_earlier")    ? "of an earlier release or history"
                   : is_set(backup, "is_damaged")    ? "is damaged"
                                                     : "does not reach the present");
     }

@@ -152,9 +152,10 @@ static void show_copy(const json_t *restore)
     if (*text_of(restore, "last_commit") != '\0') {
         say("; its last commit is from %s", text_of(restore, "last_commit"));
     }
-    say("\nTo query it, run %s %s:\n    %spsql -h %s -p %lld\n",
+    say("\nTo query it, run %s %s:\n    %s%s%spsql -h %s -p %lld\n",
         container_is_here() ? "in the container" : "on", text_of(restore, "node"),
-        container_is_here() ? "" : "runuser -u postgres -- ", text_of(restore, "socket_dir"),
+        container_is_here() ? "" : "runuser -u postgres -- ", text_of(restore, "bin_dir"),
+        *text_of(restore, "bin_dir") != '\0' ? "/" : "", text_of(restore, "socket_dir"),
         (long long)number_of(restore, "port"));
     (void)fflush(stdout);
 }

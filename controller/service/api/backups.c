@@ -6,21 +6,30 @@
 #include "base/json_stream.h"
 #include "controller/service/api/internal.h"
 
-void view_backups(struct exchange *exchange)
+static void add_backups(json_t *list, const json_t *backups, bool is_earlier)
 {
-    const struct api_source *source = &exchange->api->source;
-    const json_t *catalog = json_object_get(read_memo(source, exchange->cluster, BACKUPS_MEMO), "catalog");
-    json_t *list = json_array();
-    JSON_EACH (backup, json_object_get(catalog, "backups")) {
+    JSON_EACH (backup, backups) {
         json_t *shown = json_deep_copy(backup);
         (void)json_object_set_new(shown, "started",
                                   report_time((int64_t)json_count_at(backup, "started_ms")));
         (void)json_object_set_new(shown, "finished",
                                   report_time((int64_t)json_count_at(backup, "finished_ms")));
+        (void)json_object_set_new(shown, "is_earlier", json_boolean(is_earlier));
         (void)json_object_del(shown, "started_ms");
         (void)json_object_del(shown, "finished_ms");
         (void)json_array_append_new(list, shown);
     }
+}
+
+void view_backups(struct exchange *exchange)
+{
+    const struct api_source *source = &exchange->api->source;
+    const json_t *catalog = json_object_get(read_memo(source, exchange->cluster, BACKUPS_MEMO), "catalog");
+    json_t *list = json_array();
+    JSON_EACH (era, json_object_get(catalog, "earlier")) {
+        add_backups(list, json_object_get(era, "backups"), true);
+    }
+    add_backups(list, json_object_get(catalog, "backups"), false);
     answer_json(exchange, 200, list);
 }
 

@@ -1590,6 +1590,18 @@ components:
         prove_every_seconds: *interval
         restorable_from: {$ref: "#/components/schemas/Time"}
         restorable_until: {$ref: "#/components/schemas/Time"}
+        earlier:
+          type: array
+          description: "Other times that can be restored: from before a major upgrade, or a return from older files."
+          items:
+            type: object
+            required: [from, until, version, location]
+            properties:
+              from: {$ref: "#/components/schemas/Time"}
+              until: {$ref: "#/components/schemas/Time"}
+              version: {type: integer, description: Of PostgreSQL. Another one than the cluster's needs `beside`.}
+              location: *location
+        branch: {type: string, nullable: true, description: "The cluster archives to branch/STANZA/BRANCH in the repository."}
         newest_backup: {type: string, format: date-time, nullable: true, description: When the newest usable one ended.}
         gap: {type: string, nullable: true, description: A missing WAL file that makes a backup unusable.}
         proven:
@@ -1696,6 +1708,7 @@ components:
         usable: {type: boolean, description: It can be replayed to the end of the archive on the cluster's timeline.}
         has_bad_pages: {type: boolean, description: It holds a page whose checksum is wrong.}
         is_damaged: {type: boolean, description: "A restore could not read it, or its files are gone."}
+        is_earlier: {type: boolean, description: It belongs to one of the `earlier` spans of the cluster's backups.}
         first_segment: {type: string, description: The first WAL file that it needs.}
 
     Restore:
@@ -1729,6 +1742,7 @@ components:
         last_commit: {type: string, nullable: true, description: "The last replayed one, as PostgreSQL logs its time."}
         socket_dir: {type: string, nullable: true, description: "Of the copy's server on `node`, while it is `ready`."}
         port: {type: integer, nullable: true}
+        bin_dir: {type: string, nullable: true, description: "The copy's programs, if it is of another major release."}
         former_timeline: {type: integer, nullable: true, description: A restore to its end undoes this one.}
         dropped_databases:
           type: array
