@@ -94,6 +94,18 @@ static void check_backup(const struct catalog *catalog, const struct backup *bac
     assert(is_segment && start.lsn == backup->first.lsn);
 }
 
+/* A name in the archive becomes part of a path and of a shell command. */
+static void check_origin(const char *name)
+{
+    struct origin origin;
+    char text[ORIGIN_SIZE], branch[BRANCH_NAME_SIZE];
+    assert(branch_is_name(branch_name(name, branch)));
+    if (origin_parse(name, &origin)) {
+        assert(strcmp(origin_format(&origin, text), name) == 0);
+        assert(strpbrk(name, "/. \"$\n") == NULL);
+    }
+}
+
 void fuzz_catalog(const uint8_t *bytes, size_t length)
 {
     char *text = strndup((const char *)bytes, length), *history = text;
@@ -109,6 +121,7 @@ void fuzz_catalog(const uint8_t *bytes, size_t length)
         const char *directory = take(&file, "/");
         assert(!promotion_parse(directory, &promotion) ||
                strcmp(promotion_format(&promotion, name), directory) == 0);
+        check_origin(directory);
         (void)json_object_set_new_nocheck(top, directory, json_object());
         (void)json_object_set_new_nocheck(files, file, json_object());
     }

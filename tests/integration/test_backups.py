@@ -109,20 +109,17 @@ def archive_from_a_copy(site):
     copy.power_off()
 
 
-def test_a_timeline_of_another_server_is_reported_and_can_be_removed_after_a_failover(lab):
+def test_a_timeline_of_another_server_is_reported_and_left_behind_after_a_failover(lab):
     site = make_site(lab)
     assert "archive_timeline_foreign" not in site.problems()
     archive_from_a_copy(site)
-    foreign = [path for path in site.repository.files("archive/") if "/0000000200" in path]
     site.cli("backup list")
     assert "has timeline 2, but the cluster is on timeline 1" in site.problems()["archive_timeline_foreign"]["message"]
     primary = site.fail_over()
     moment = site.pass_moment()
     primary.sql("SELECT pg_switch_wal()")
-    site.wait_status(lambda _: "archive_stalled" in site.problems(), "archiving fails")
-    for path in foreign:
-        site.repository.remove(path)
-    site.wait_status(lambda _: "archive_stalled" not in site.problems(), "archiving continues", timeout=90)
+    site.wait_status(lambda status: status["backups"]["branch"] and not status["archive"]["waiting"],
+                     "archiving continues in a branch")
     site.cli("backup list")
     assert "archive_timeline_foreign" not in site.problems()
     copy = site.json(f"restore --to {moment} --beside")

@@ -6,7 +6,7 @@ import yaml
 
 from lab import postgres
 from lab.backups import AS_POSTGRES, REFUSED, now, read_ledger
-from lab.guides import blocks, on_terminal
+from lab.guides import blocks, check_output, on_terminal, outputs
 from lab.installation import NEWEST, TOKEN
 from lab.machines import Machine, MachineWithDisk
 from lab.upgrades import CONTENTS, Upgradable
@@ -32,7 +32,10 @@ def test_upgrade_as_the_guide_has_it(lab):
     site = Upgradable(lab, "16")
     db1, db2, db3 = site.machines
     site.fill()
+    site.set_up("--prove-every 0")
     db1.sql("SELECT pg_create_physical_replication_slot('barman', true)")
+    site.write()
+    before = site.take_moment()
     site.wait_caught_up()
     inodes = [inode(machine) for machine in site.hosts]
     pooled, reader, direct = site.client(), site.client(reads=True), site.client(direct=True)
@@ -64,6 +67,11 @@ def test_upgrade_as_the_guide_has_it(lab):
     wait_for(lambda: not site.state()["collects_statistics"], "the statistics are complete", every=0.5)
     assert db1.value("SELECT count(*) FROM pg_stats WHERE tablename = 'visits'", "app") == 1
     wait_for(lambda: " 0 warnings" in site.cli("check"), "check has nothing to say", every=1)
+    [restore] = blocks("reference/backups.md", "Backups from before a major upgrade")
+    check_output(*outputs("reference/backups.md", "Backups from before a major upgrade"),
+                 db1.run(restore.replace("'2027-01-31 14:05:00+01'", f"{before} --node db3")))
+    assert read_ledger(db3, site.status()["restore"]["port"]) == before.ids
+    site.cli("restore --cancel")
 
     site.kill_postmaster(db1)
     pooled.wait_write(other_than=db1.address)

@@ -1,16 +1,16 @@
 """Hosts that return from backups of their disks (R18, docs/vm-backups.md)."""
 import contextlib
-import datetime
 import re
 import time
 
 import pytest
 import yaml
 
-from lab.backups import BackedUp
+from lab.backups import Moment, now, read_ledger
 from lab.client import Client
-from lab.guides import blocks
+from lab.guides import blocks, check_output, outputs
 from lab.installation import Installation, ask
+from lab.returns import Returning
 from lab.waits import wait_for
 from lab.writer import check
 
@@ -23,6 +23,7 @@ def back_up(site, order):
     directory = site.lab.directory / "backups"
     directory.mkdir()
     site.machines[0].sql("CREATE EXTENSION amcheck", "app")
+    n_recoveries = len(site.history())
     client = Client(site.application, site.dsn)
     for machine in order:
         client.wait_write()
@@ -31,7 +32,7 @@ def back_up(site, order):
         for _ in range(20):
             client.wait_write()
     client.stop()
-    assert not site.history()
+    assert len(site.history()) == n_recoveries
     return directory
 
 
@@ -59,15 +60,21 @@ def kept_commits(machine):
     return int(found[1])
 
 
+@pytest.mark.timeout(900)
 def test_a_primary_that_was_backed_up_first_acknowledges_nothing_and_is_replaced(lab):
-    site = Installation(lab)
+    """The backup repository also has the WAL from after the backups."""
+    site = Returning(lab)
+    site.set_up("--prove-every 0")
     db1, _, db3 = site.machines
     directory = back_up(site, site.machines)
+    abandoned = Moment(now(), read_ledger(db1))
+    db1.sql("TRUNCATE ledger", "app")
+    site.archive()
     for machine in site.machines:
         machine.lead()
     last_term = db1.status()["term"]
-    for machine in site.machines:
-        machine.restore(directory)
+    site.restore_disks(directory)
+    files = site.list_first_repository()
     clients = start_clients(site)
     site.boot(*site.machines)
     wait_for(lambda: db3.status()["primary"] == "db3", "a failover", 60, every=0.5)
@@ -76,6 +83,14 @@ def test_a_primary_that_was_backed_up_first_acknowledges_nothing_and_is_replaced
     assert db3.status()["term"] > last_term  # No backup can have other entries of the same term.
     shown = db3.run(*blocks("vm-backups.md", "Check the result"))
     assert "db1 lacks WAL that db" in shown and "acknowledged commits lost: none" in shown
+
+    site.wait_branch()
+    check_output(*outputs("vm-backups.md", "Backups and the WAL archive"),
+                 db3.run(*blocks("vm-backups.md", "Backups and the WAL archive")))
+    returned = Moment(now(), read_ledger(db3))
+    for moment in (abandoned, returned):
+        site.check_copy(moment)
+    assert site.list_first_repository() == files
 
 
 @pytest.mark.on_request
@@ -160,31 +175,3 @@ def test_the_leader_admits_the_standbys_if_the_primarys_agent_hangs(lab):
     wait_for(lambda: db1.sql(SLOTS) == [("pgregent_db2 pgregent_db3",)], "the leader opens the slots", 90, every=0.5)
     db1.run("systemctl kill --kill-whom=main --signal=CONT pgregent-agent")
     assert site.wait_healthy() is db1
-
-
-@pytest.mark.on_request
-def test_the_restorable_span_does_not_grow_over_two_histories(lab):
-    site = BackedUp(lab)
-    site.set_up()
-    primary = site.wait_healthy(can_fail_over=True)
-
-    def write_segments(count):
-        for _ in range(count):
-            primary.sql("SELECT pg_logical_emit_message(true, 'test', random()::text)")
-            name = primary.sql("SELECT pg_walfile_name(pg_switch_wal())")[0][0]
-        wait_for(lambda: any(name in each for each in site.repository.files("archive/")), f"{name} is archived", 90)
-
-    directory = lab.directory / "backups"
-    directory.mkdir()
-    for machine in [*site.others(primary), primary]:
-        site.back_up_disk(machine, directory)
-    write_segments(3)
-    for machine in site.machines:
-        machine.restore(directory)
-    restored = datetime.datetime.now(datetime.timezone.utc)
-    site.boot(*site.machines)
-    assert site.wait_healthy() is primary
-    write_segments(6)
-    site.wait_status(lambda status: "VM backups" in str(status["problems"]), "the hint")
-    site.backups()  # It reads the repository anew.
-    assert datetime.datetime.fromisoformat(site.status()["backups"]["restorable_until"]) < restored

@@ -7,10 +7,11 @@
 import subprocess
 
 from lab import packages
-from lab.backups import AS_POSTGRES, BackedUp
+from lab.backups import AS_POSTGRES
 from lab.controllers import ROOT
 from lab.installation import NEWEST
 from lab.machines import Machine
+from lab.returns import Returning
 from lab.waits import NotYet, wait_for
 
 # Most kinds of files: a table with indexes and TOAST, an unlogged and a partitioned one, a sequence, a large
@@ -33,7 +34,7 @@ CONTENTS = ("SELECT md5(concat((SELECT string_agg(id || note, '' ORDER BY id) FR
             "(SELECT string_agg(id || note, '' ORDER BY id) FROM archive), lo_get(4242))) || 'x'")
 
 
-class Upgradable(BackedUp):
+class Upgradable(Returning):
     """`hosts` are all machines with a server, and `machines` those in service."""
 
     def __init__(self, lab, old: str, **options) -> None:

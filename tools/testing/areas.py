@@ -56,7 +56,8 @@ AREAS = {
     "backups": Area(
         "agent/backup/* agent/repository/* cli/backup/* controller/reconcilers/backups/* tests/lab/restores/*",
         """monitoring/test_restorable test_backups* test_catch_up_backups test_cluster_restore* test_generated_restores
-        test_restore guides/test_backups_guide guides/test_restore_guide"""),
+        test_restore test_repository_branches test_earlier_releases guides/test_backups_guide
+        guides/test_restore_guide"""),
     "settings": Area(
         """agent/configure/* controller/reconcilers/drift/* controller/reconcilers/restart/*
         controller/reconcilers/runner/* controller/reconcilers/settings/*""",

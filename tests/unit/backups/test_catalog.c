@@ -329,6 +329,65 @@ static void test_a_backup_after_the_target_of_a_restore_is_of_another_history(vo
     assert_false(catalog_is_in_history(&catalog, catalog.backups));
 }
 
+/* --- Branches */
+
+/* With one backup that lies within @segment. */
+static struct catalog read_release(const char *label, const char *segment, const char *lsn)
+{
+    struct catalog other;
+    json_t *info =
+        json_pack("[{s:o, s:[o]}]", "db",
+                  parse("[{'id': 1, 'system-id': 11, 'version': '17'}, {'id': 2, 'version': '18'}]"),
+                  "backup", make_backup(label, 1, segment, segment, lsn));
+    assert_true(catalog_read_release(info, 1, &other));
+    assert_string_equal(other.archive_id, "17-1");
+    json_decref(info);
+    return other;
+}
+
+static void test_a_source_gives_only_what_precedes_the_fork(void **state)
+{
+    static const char *const segments[][2] = {{"000000010000000000000004", "0/4000158"},
+                                              {"000000010000000000000005", "0/5000158"}};
+    (void)state;
+    read_backup("000000010000000000000007", "000000010000000000000007", "0/7000158");
+    catalog_read_history(&catalog, 1, "");
+    for (size_t i = 0; i < 2; i++) {
+        struct catalog other = read_release("20261231-020000F", segments[i][0], segments[i][1]);
+        catalog_drop_sources(&catalog);
+        catalog_add_source(&catalog, &(struct origin){.fork = "000000010000000000000005"}, &other);
+        assert_int_equal(catalog.n_backups, 2 - i);
+        assert_int_equal(catalog.backups[0].source, 1 - i);
+        assert_int_equal(catalog_find_source(&catalog, segments[i][0]), 1 - i);
+        assert_true(catalog_is_in_history(&catalog, catalog.backups));
+        catalog_release(&other);
+    }
+    assert_true(catalog_source_has_directory(&catalog, 0, "0000000100000000"));
+    assert_true(catalog_source_has_directory(&catalog, 1, "0000000100000000"));
+    assert_false(catalog_source_has_directory(&catalog, 1, "0000000100000001"));
+}
+
+static void test_a_graft_has_none_of_the_branchs_earlier_backups(void **state)
+{
+    (void)state;
+    read_backup("000000010000000000000007", "000000010000000000000007", "0/7000158");
+    catalog_read_history(&catalog, 2, "1\t0/9000000\tbefore LSN\n");
+    assert_true(catalog_is_in_history(&catalog, catalog.backups));
+    catalog_add_source(&catalog, &(struct origin){.fork = "000000020000000000000000"}, NULL);
+    assert_false(catalog_is_in_history(&catalog, catalog.backups));
+}
+
+static void test_an_archive_ends_where_it_is_mixed(void **state)
+{
+    (void)state;
+    read_backup("000000010000000000000002", "000000010000000000000002", "0/2000158");
+    catalog_read_history(&catalog, 1, "");
+    catalog.mixed = (struct position){1, 4 * 16 * MB};
+    archive("1:2 1:3 1:4 1:5 1:256");
+    assert_int_equal(catalog_find_end(&catalog), 4 * 16 * MB);
+    assert_true(catalog_is_usable(&catalog, catalog.backups));
+}
+
 /* --- Against a model, which knows the timeline of each quarter of a segment */
 
 enum { SEGMENTS = 12, QUARTERS = 4 * SEGMENTS, TIMELINES = 5 };
@@ -431,6 +490,9 @@ int main(void)
         TEST(test_only_the_wanted_directories_of_the_history_are_listed),
         TEST(test_a_gap_at_a_failover),
         TEST(test_a_backup_after_the_target_of_a_restore_is_of_another_history),
+        TEST(test_a_source_gives_only_what_precedes_the_fork),
+        TEST(test_a_graft_has_none_of_the_branchs_earlier_backups),
+        TEST(test_an_archive_ends_where_it_is_mixed),
         TEST(test_random_archives_agree_with_the_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
