@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 
 from lab.backups import BackedUp
 from lab.machines import Machine
-from lab.restores.contents import Contents, read_contents
+from lab.restores.contents import Contents, list_tablespaces, read_contents
+from lab.restores.events import cut_power, stop_senders, wait_archived, wait_idle
 from lab.restores.stranger import Stranger
-from lab.waits import wait_for
 
 # Autovacuum would change the files of a tablespace while they are compared.
 TABLE = "CREATE TABLE {} (body) WITH (autovacuum_enabled = off) {} AS SELECT md5(generate_series(1, 99)::text)"
@@ -114,20 +114,14 @@ class History:
     def archive(self) -> None:
         """All that has happened so far."""
         self.flush()
-        self._wait_archived(self.primary)
+        wait_archived(self.primary)
         self.archived = self.line[-1]
-
-    def _wait_archived(self, primary: Machine) -> None:
-        ready = primary.path(f"{primary.data}/pg_wal/archive_status")
-        primary.sql("SELECT pg_switch_wal()")  # It also wakes an archiver that has failed.
-        wait_for(lambda: not any(ready.glob("*.ready")), "the primary has archived its WAL", timeout=90, every=0.1)
 
     def since(self, moment: Moment) -> list[Moment]:
         return self.line[self.line.index(moment):]
 
     def wait_idle(self) -> dict:
-        """The status, once no backup or survey runs."""
-        return self.site.wait_status(lambda status: not (status["backups"] or {}).get("running"), "no task runs", 120)
+        return wait_idle(self.site)
 
     def notice_backup(self) -> None:
         """pgregent takes one by itself after a restore."""
@@ -236,7 +230,7 @@ class History:
 
     def fail_over(self) -> None:
         self.flush()
-        self._cut_power()
+        cut_power(self.site, self.primary)
         self._follow_promotion()
 
     def lose_commits(self) -> None:
@@ -244,22 +238,15 @@ class History:
         self.archive()
         self.site.wait_caught_up()
         survivor, is_archived = self.line[-1], self.random.random() < 0.5
-        for pid, in self.primary.sql("SELECT pid FROM pg_stat_replication WHERE state = 'streaming'"):
-            self.primary.run(f"kill -STOP {pid}")
+        stop_senders(self.primary)
         lost = self.write("SET LOCAL synchronous_commit = local; ")
         lost.survivor, lost.excuse = survivor, lost.excuse if is_archived else UNARCHIVED
         if is_archived:
-            self._wait_archived(self.primary)
-        self._cut_power()
+            wait_archived(self.primary)
+        cut_power(self.site, self.primary)
         self.branches.append(Branch(self.timeline, self.line))
         self.line = self.line[:-1]
         self._follow_promotion()
-
-    def _cut_power(self) -> None:
-        old = self.primary
-        with self.site.without_power(old):
-            wait_for(lambda: any(each.value("SELECT (NOT pg_is_in_recovery())::int") for each in self.site.others(old)),
-                     "a standby is promoted", every=0.3)
 
     def _follow_promotion(self) -> None:
         self.line[-1].is_delicate = True
@@ -289,7 +276,7 @@ class History:
         self.archive()
         if order == "before":
             self.fail_over()
-            self._wait_archived(self.primary)
+            wait_archived(self.primary)
         self.stranger.archive()
         if order == "after":
             self.fail_over()
@@ -314,7 +301,7 @@ class History:
         self.wait_idle()
         self.archive()
         for machine in self.site.machines:  # A clone or a restore has moved them into new directories.
-            self._places.update(machine.run(f"find {machine.data}/pg_tblspc -type l -printf '%l\\n'").split())
+            self._places.update(list_tablespaces(machine))
         self.site.replace_hosts()
         self.site.attach()
         self._make_places(sorted(self._places))
