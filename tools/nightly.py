@@ -20,7 +20,8 @@ def main():
     arguments = parser.parse_args()
     size = ["--minutes", arguments.minutes] if arguments.minutes else ["--schedules", arguments.schedules]
     parts = [["sim", "--explore", arguments.minutes or 60], ["sim", *size], ["model", "--large"],
-             ["fuzz", "--total", arguments.seconds], ["disk"], ["restores"], ["mutants"], ["conditions"]]
+             ["fuzz", "--total", arguments.seconds], ["disk"], ["restores"], ["operations"],
+             ["mutants"], ["conditions"]]
     subprocess.run(["./dev", "build"], cwd=ROOT, stdout=subprocess.DEVNULL, check=True)
     codes, lines = [], []
     for name, *options in parts:
