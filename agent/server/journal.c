@@ -64,6 +64,9 @@ void journal_list_own_files(const struct job *job, struct names *ret_own)
     own_files_list(job->data, options_config_file(&options), ret_own);
     /* A tablespace or the WAL may be inside the data directory, and its link would not follow a move. */
     deletion_begin(job, "", &live);
+    if (!journal_has_server(job)) {
+        live_data_add_server(&live, TEXT("%s/old", job->work));
+    }
     own_files_add(job->data, &live.trees, ret_own);
     own_files_add(job->data, &live.wal, ret_own);
     live_data_release(&live);

@@ -28,7 +28,7 @@ def test_a_node_without_room_for_a_second_copy_is_held(lab):
     db1, db2, db3 = site.machines
     for standby in db2, db3:
         standby.run(f"systemctl stop {standby.unit}")
-    db1.sql("SET synchronous_commit = local; INSERT INTO ledger SELECT generate_series(1, 100)", "app")
+    db1.sql("INSERT INTO ledger SELECT generate_series(1, 100)", "app")  # It returns once db1 commits alone.
     db1.run("systemctl mask --now pgregent-agent")
     with site.without_power(db1):
         for standby in db2, db3:
