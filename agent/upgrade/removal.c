@@ -98,12 +98,17 @@ static void remove_entries(struct job *job, const struct live_data *live, const 
 static void list_expendable(struct job *job, const char *other, struct names *ret_names)
 {
     struct names own, entries;
+    const bool has_config_apart = starts_with(job->config->config_file, DEBIAN_CONFIG);
     *ret_names = (struct names){0};
     journal_list_own_files(job, &own);
     (void)directory_list(job->data, &entries);
     for (size_t i = 0; i < entries.n; i++) {
         const char *name = entries.list[i];
-        if (is_made_by_server(name) || (names_have(&own, name) && path_exists(TEXT("%s/%s", other, name)))) {
+        const bool is_from_initdb =
+            has_config_apart &&
+            matches_any(ARGUMENTS("postgresql.conf", "pg_hba.conf", "pg_ident.conf"), name);
+        if (is_made_by_server(name) || is_from_initdb ||
+            (names_have(&own, name) && path_exists(TEXT("%s/%s", other, name)))) {
             names_add(ret_names, name);
         }
     }
