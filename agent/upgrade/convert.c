@@ -23,6 +23,9 @@
     " -c default_transaction_read_only=off -c session_preload_libraries= -c lc_messages=C"                   \
     " -c max_worker_processes=0 -c max_logical_replication_workers=0"
 
+/* The setting of a database or a role would override the server's. */
+#define WRITABLE_OPTION "-c default_transaction_read_only=off"
+
 static const char *find_superuser(void)
 {
     return text_after(json_string_value(json_array_get(json_object_get(upgrade_state, "initdb"), 0)), "=");
@@ -142,7 +145,8 @@ void convert_run(struct job *job, const char *old, const char *new, const char *
     const long n_processors = sysconf(_SC_NPROCESSORS_ONLN);
     const bool is_live = postmaster_read(old, &running);
     options_add(&arguments,
-                ARGUMENTS(TEXT("%s/pg_upgrade", side_text(NEW, "bin_dir")), "--link", "--username",
+                ARGUMENTS("env", TEXT("PGOPTIONS=%s", WRITABLE_OPTION),
+                          TEXT("%s/pg_upgrade", side_text(NEW, "bin_dir")), "--link", "--username",
                           find_superuser(), "--old-bindir", side_text(OLD, "bin_dir"), "--new-bindir",
                           side_text(NEW, "bin_dir"), "--old-datadir", old, "--new-datadir", new, "--old-port",
                           is_live ? TEXT("%u", running.port) : TEMPORARY_PORT, "--new-port", TEMPORARY_PORT,
@@ -230,9 +234,10 @@ uint64_t convert_rehearse(struct job *job)
                                                          "-l", log, "-o", options)},
                 "the server for the rehearsal did not start");
     upgrade_run(job,
-                &(struct program){.arguments = ARGUMENTS(TEXT("%s/psql", job->bin), "-Xq", "-o", "/dev/null",
-                                                         "-h", WORKSHOP(job), "-p", TEMPORARY_PORT, "-U",
-                                                         find_superuser(), "-f", dump, "postgres")},
+                &(struct program){
+                    .arguments = ARGUMENTS(TEXT("%s/psql", job->bin), "-Xq", "-o", "/dev/null", "-h",
+                                           WORKSHOP(job), "-p", TEMPORARY_PORT, "-U", find_superuser(), "-f",
+                                           dump, TEXT("dbname=postgres options='%s'", WRITABLE_OPTION))},
                 "could not load the copy of the schema");
     stop_cleanly(job, old);
     const uint64_t begun_ms = clock_now_ms();
