@@ -405,6 +405,7 @@ def test_real_answers_are_as_described(watched):
     # Only a cluster from `pgregent init` can rotate; see test_rotate_passwords.py and test_witness.py.
     untested = ("streamEvents", "rotatePasswords", "renewWitness")
     untested += ("setUpBackups", "runBackupTask", "restoreCluster", "releaseKeptData")  # These need a repository.
+    untested += ("deleteDiscardedData",)  # The test of the operations guide has such data.
     untested += ("upgradeCluster", "confirmUpgrade", "cancelUpgrade", "revertUpgrade", "finishUpgrade")  # And agents.
     assert answers(lambda name: name not in untested) == answers(api.succeeded.__contains__)
 
