@@ -300,10 +300,10 @@ static int confirm_node(struct cli *cli, const struct node_verb *verb)
 {
     const char *name = cli->arguments[1], *node = cli->arguments[2];
     bool loses = strcmp(verb->verb, "reclone") == 0;
-    if (verb->danger == NULL || cli->options[OPTION_YES] != NULL) {
+    if (verb->danger == NULL) {
         return EXIT_DONE;
     }
-    if (strcmp(verb->verb, "rejoin") == 0) {
+    if (loses || strcmp(verb->verb, "rejoin") == 0) {
         json_t *cluster = NULL;
         const int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", name);
         if (exit_code != EXIT_DONE) {
@@ -311,7 +311,10 @@ static int confirm_node(struct cli *cli, const struct node_verb *verb)
         }
         /* The leader has the better words for an unknown node, and for the primary. */
         const json_t *it = find_by(json_object_get(cluster, "nodes"), "name", node);
-        loses = it != NULL && strcmp(node, text_of(cluster, "primary")) != 0 && may_have_diverged(it);
+        loses |= it != NULL && strcmp(node, text_of(cluster, "primary")) != 0 && may_have_diverged(it);
+        if (loses) {
+            name_slots_of_standbys(cluster, node);
+        }
         json_decref(cluster);
     }
     return (loses ? confirm_loss : confirm)(cli, "Node %s of %s %s", node, name, verb->danger);

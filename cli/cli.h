@@ -278,6 +278,9 @@ void say_size(FILE *out, const char *before, int64_t bytes);
 /* backups.c: "2027-01-31 02:30:00 UTC" for a time of the API, and the line of `status` about @backups, if it is an object. */
 #define SHOWN_TIME(text) PHRASE("%.10s %.8s UTC", (text), strlen(text) > 11 ? (text) + 11 : "")
 void show_backups(const json_t *backups);
+/* lost_slots.c, from the status of a @cluster. With a NULL @node, those of all standbys. */
+void name_slots_of_standbys(const json_t *cluster, const char *node);
+void name_slots_of_primary(const json_t *cluster, bool with_physical);
 /* discarded.c. @omits_empty: say nothing of a node that had no commits beyond the fork. */
 void show_discarded_writes(const json_t *recovery, bool omits_empty);
 bool is_rewinding(const json_t *node);

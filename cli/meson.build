@@ -4,7 +4,7 @@ curl = dependency('libcurl')
 cli_commands = files('answers.c', 'backups.c',
   'change.c', 'client.c', 'config.c', 'config_change.c', 'config_edit.c',
   'config_follow.c', 'config_show.c', 'config_values.c', 'confirm.c', 'discarded.c', 'drift.c', 'follow.c',
-  'history.c', 'recovery.c', 'move.c', 'operation.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c',
+  'history.c', 'lost_slots.c', 'recovery.c', 'move.c', 'operation.c', 'output.c', 'restart.c', 'rotate.c', 'schedule.c', 'show.c', 'shutdown.c',
   'sites.c', 'status.c', 'table.c', 'upgrade.c', 'wait.c')
 
 cli_setup = files('setup/admit.c', 'setup/api.c', 'setup/clone.c', 'setup/commands.c', 'setup/group.c',

@@ -169,8 +169,9 @@ static int begin(struct cli *cli, int64_t *ret_id)
     return exit_code;
 }
 
-static int confirm_return(struct cli *cli, const json_t *upgrade)
+static int confirm_return(struct cli *cli, const json_t *cluster)
 {
+    const json_t *upgrade = json_object_get(cluster, "upgrade");
     const char *since = text_of(upgrade, "resumed");
     if (*NODES(ROLE_KEPT) == '\0' || is_set(upgrade, "reverted") || is_in(upgrade, "finished")) {
         return EXIT_DONE; /* The leader refuses. */
@@ -179,6 +180,8 @@ static int confirm_return(struct cli *cli, const json_t *upgrade)
            "%s becomes the primary, on PostgreSQL %lld, and the other nodes are cloned from it.\n",
            NODES(ROLE_KEPT), (long long)number_of(upgrade, "from"));
     show_items(stderr, "This is lost: ", json_object_get(upgrade, "return_losses"), ".");
+    name_slots_of_primary(cluster, true);
+    name_slots_of_standbys(cluster, NULL);
     if (*since == '\0') {
         return confirm_loss(cli, "This discards any commit that clients make on the new release.");
     }
@@ -214,7 +217,7 @@ static int confirm_end(struct cli *cli)
         exit_code = confirm_loss(cli, "This can delete data or discard commits.");
     } else if (exit_code == EXIT_DONE) {
         exit_code =
-            cli->options[OPTION_REVERT] != NULL ? confirm_return(cli, upgrade) : confirm_finish(cli, upgrade);
+            cli->options[OPTION_REVERT] != NULL ? confirm_return(cli, cluster) : confirm_finish(cli, upgrade);
     }
     json_decref(cluster);
     return exit_code;

@@ -111,6 +111,7 @@ void losses_require_named(struct job *job)
     json_decref(losses);
 }
 
+/* Without the slots, which the command takes from the status of that moment. */
 json_t *losses_list_of_return(struct job *job)
 {
     json_t *losses = json_array();
@@ -118,8 +119,6 @@ json_t *losses_list_of_return(struct job *job)
         job, losses,
         "SELECT format('the rows that the subscription %s has received since the upgrade, which its publisher"
         " does not send again', subname) FROM pg_subscription");
-    add_rows(job, losses,
-             SLOTS_SQL("format('the %s replication slot %s', slot_type, slot_name)", IS_OPERATORS_SLOT_SQL));
     add_rows_of_all(
         job, losses,
         "SELECT format('the rows of the unlogged table %s in database %I', oid::regclass, current_database())"

@@ -162,6 +162,17 @@ static void show_copy(const json_t *restore)
 
 /* --- The steps */
 
+/* The primary's physical slots are created again. */
+static int name_slots(struct cli *cli)
+{
+    json_t *cluster = NULL;
+    const int exit_code = ask(cli, &cluster, NULL, "/v1/clusters/%s", cli->arguments[0]);
+    name_slots_of_primary(cluster, false);
+    name_slots_of_standbys(cluster, NULL);
+    json_decref(cluster);
+    return exit_code;
+}
+
 /* A restore in place has no later moment at which to ask. */
 static int confirm_in_place(struct cli *cli, const char *target)
 {
@@ -205,6 +216,7 @@ static int begin(struct cli *cli, int64_t *ret_id)
     offer_name(target, sizeof target);
     offer_show_left_out(cli->output == OUTPUT_TEXT ? stdout : stderr, "Left out of --repo-config:");
     (void)fflush(stdout);
+    exit_code = exit_code == EXIT_DONE && cli->options[OPTION_BESIDE] == NULL ? name_slots(cli) : exit_code;
     exit_code = exit_code == EXIT_DONE && asks_first ? confirm_in_place(cli, target) : exit_code;
     exit_code = exit_code == EXIT_DONE
                     ? ask(cli, &plan, "", "%s%s", target, asks_first ? "&confirmed=true" : "")

@@ -520,6 +520,7 @@ static void report(void *self, const struct core *core, struct reconciler_report
     struct slots_world world;
     if (cluster == NULL) {
         report_member(ret_report, "slots", json_null());
+        report_member(ret_report, "standby_slots", json_null());
         report_member(ret_report, "consumers_wait_for", json_null());
         return;
     }

@@ -300,6 +300,26 @@ static json_t *encode_list(const struct slots_world *world, const struct slot_vi
     return names;
 }
 
+/* Also those of slots.ignore: they go with the node's data all the same. */
+static json_t *list_standby_slots(const struct slots_world *world)
+{
+    json_t *slots = json_array();
+    for (uint32_t node = 0; node < NODES_MAX; node++) {
+        const struct slot_view *view = node != world->record->primary ? world->views[node] : NULL;
+        for (unsigned i = 0; view != NULL && i < view->n_slots; i++) {
+            const struct slot *slot = &view->slots[i];
+            const struct carried_slot *carried = carried_find(world->carried, slot->name);
+            const bool is_copy =
+                slot->is_synced || (carried != NULL && carried_is_copy(world, carried, node, slot));
+            if (!is_copy && !slot->is_temporary && !slot_is_ours(slot->name)) {
+                (void)json_array_append_new(
+                    slots, json_pack("{s:s, s:s}", "name", slot->name, "node", name_of(world, node)));
+            }
+        }
+    }
+    return slots;
+}
+
 void slots_report(const struct slots_world *world, struct reconciler_report *report)
 {
     const struct slot_view *primary = world->views[world->record->primary];
@@ -311,6 +331,7 @@ void slots_report(const struct slots_world *world, struct reconciler_report *rep
     }
     report_lost(world, slots, report);
     report_member(report, "slots", slots);
+    report_member(report, "standby_slots", list_standby_slots(world));
     report_member(report, "consumers_wait_for", encode_list(world, primary));
     for (uint32_t node = 0; node < NODES_MAX; node++) {
         const struct slot_view *view = world->views[node];

@@ -1206,6 +1206,16 @@ components:
           nullable: true
           items: {$ref: "#/components/schemas/Slot"}
           description: The replication slots of outside consumers. Only the leader knows them.
+        standby_slots:
+          type: array
+          nullable: true
+          description: The slots on standbys that are neither pgregent's nor copies. Only the leader knows them.
+          items:
+            type: object
+            required: [name, node]
+            properties:
+              name: {type: string}
+              node: {type: string}
         consumers_wait_for:
           type: array
           nullable: true

@@ -24,7 +24,10 @@ class _Slot(Trait):
             return
         self._number = next(scene.numbers)
         self._machine = scene.random.choice(scene.site.others(scene.primary)) if self.is_on_standby else scene.primary
-        self.create(scene, self._machine, f"{self.name}_{self._number}")
+        slot = f"{self.name}_{self._number}"
+        self.create(scene, self._machine, slot)
+        scene.site.wait_status(lambda status: slot in str((status["slots"], status["standby_slots"])),
+                               "the leader has seen the slot")
 
     def advance(self, scene, slot: str) -> bool:
         """Returns whether the slot is still where it belongs."""
