@@ -1,6 +1,7 @@
 """A backup repository that holds a future which the cluster did not have (docs/vm-backups.md).
 
 The scenario that always runs is in test_restored_hosts.py."""
+import contextlib
 import re
 import shutil
 
@@ -208,15 +209,21 @@ def test_ordinary_events_begin_no_branch(lab):
         wait_for(lambda: not primary.value(WAITING), "the old primary has archived", every=0.2)
     primary = check("a failover with a late archiver")
 
+    def restore_alone(machine):
+        """A leader that remembers the longer log of that controller would have it replaced."""
+        with contextlib.ExitStack() as stack:
+            for each in site.others(machine):
+                stack.enter_context(site.without_controller(each))
+            machine.restore(disks)
+            site.boot(machine)
+
     disks = site.back_up_disks()
     moments.append(site.pass_archived_moment())
     site.archive()
-    primary.restore(disks)
-    site.boot(primary)
+    restore_alone(primary)
     wait_for(lambda: site.others(primary)[0].status()["primary"] not in (primary.name, None), "a failover", every=0.5)
     primary = check("the primary from a backup")
-    site.others(primary)[0].restore(disks)
-    site.boot(site.others(primary)[0])
+    restore_alone(site.others(primary)[0])
     check("a standby from a backup")
     for moment in moments[-3:]:
         site.check_copy(moment)
