@@ -47,7 +47,7 @@ def test_the_primary_is_lost_while_releases_are_mixed(lab):
                 for client in clients:
                     client.wait_write(other_than=victim.address)
             assert site.wait_healthy(can_fail_over=True) is not victim
-    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 5")
+    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 6")
     assert [recovery["kind"] for recovery in site.history()].count("failover") == 2
     verdict = site.verdict()
     assert verdict.sound, verdict
@@ -84,7 +84,7 @@ def test_hosts_are_upgraded_under_writes_on_both_routes(lab):
         machine.run(upgrade, typed="y\n")
         check_clients()
         machine.run("systemctl is-active pgregent-barrier")
-    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 5")
+    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 6")
     listed = db1.run(list_controllers)
     assert listed.count(" yes ") == 3 and " 0.3.0 " not in listed
     for machine, command in (db1, init), (db2, join), (db3, join):

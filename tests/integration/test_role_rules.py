@@ -197,7 +197,7 @@ def test_rules_for_a_role_wait_for_the_upgrade(lab):
     db1.lead()
     assert "not every controller" in db1.run(REJECT_REPORT, expect=3)
     db3.run("systemctl restart pgregentd")
-    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 5")
+    wait_for(lambda: json.loads(db1.run("pgregent controller list --json"))["format"] == 6, "the group has format 6")
     assert "the agent of db3 is too old" in db1.run(REJECT_REPORT, expect=3)
     db3.run("systemctl restart pgregent-agent")
     site.wait_healthy(can_fail_over=True)

@@ -157,7 +157,7 @@ def test_rolling_upgrade_under_writes(lab, released):
     hand_over(group, c3)
 
     restart(c3, CURRENT)
-    wait_for(lambda: all(" format.raised format=5 " in member.log for member in group), "the format is raised")
+    wait_for(lambda: all(" format.raised format=6 " in member.log for member in group), "the format is raised")
 
     # It stays raised under a leader that has never heard from c3.
     c3.stop()
@@ -320,13 +320,13 @@ def test_controller_stops_cleanly_at_what_a_later_release_wrote(lab):
     group.apply(*postgres.cluster(lab))
     leader = group.leader()
     member = next(member for member in group if member is not leader)
-    wait_for(lambda: " format.raised format=5 " in member.log, "the format is raised")
+    wait_for(lambda: " format.raised format=6 " in member.log, "the format is raised")
     group.cli("pause", CLUSTER, "--reason", "kept")
     wait_for(lambda: " cluster.paused " in member.log, "the pause is applied")
     member.stop()
 
     for known, unknown, event in [(b'"kind":"pause"', b'"kind":"later"', "entry.unreadable"),
-                                  (b'"$format":5', b'"$format":9', "snapshot.unreadable")]:
+                                  (b'"$format":6', b'"$format":9', "snapshot.unreadable")]:
         log = rewrite_log(member, known, unknown)
         done = member.host.run([CURRENT, "--config", member.configure()], timeout=30)
         assert done.returncode == 2 and f" {event} " in done.stderr and "upgrade this controller" in done.stderr
