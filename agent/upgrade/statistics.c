@@ -64,13 +64,14 @@ static bool run_vacuumdb(struct job *job, const char *mode, const char *option)
     struct postmaster postmaster;
     char host[PATH_MAX];
     (void)postmaster_read(job->data, &postmaster);
-    struct program program = {
-        .arguments = ARGUMENTS("env", TEXT("PGOPTIONS=%s", PG_OWN_OPTIONS), TEXT("%s/vacuumdb", job->bin), "--all",
-                               "--quiet", "--jobs=2", "--host", postmaster_host(&postmaster, job->data, host),
-                               "--port", TEXT("%u", postmaster.port), mode, option),
-        .is_apart = true,
-        .has_no_deadline = true,
-        .should_stop = upgrade_is_abandoned};
+    struct program program = {.arguments =
+                                  ARGUMENTS("env", TEXT("PGOPTIONS=%s", PG_OWN_OPTIONS),
+                                            TEXT("%s/vacuumdb", job->bin), "--all", "--quiet", "--jobs=2",
+                                            "--host", postmaster_host(&postmaster, job->data, host), "--port",
+                                            TEXT("%u", postmaster.port), mode, option),
+                              .is_apart = true,
+                              .has_no_deadline = true,
+                              .should_stop = upgrade_is_abandoned};
     const int status = program_run(job, &program);
     if (status == PROGRAM_STOPPED) {
         job_try_later(

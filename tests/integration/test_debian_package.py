@@ -88,7 +88,7 @@ zpty -w -n shell "$2"$'\t'
 while zpty -r shell line; do print -r -- $line; done
 """
 
-COMPLETIONS = [("pgregent swi", {"switchover"}), ("pgregent node re", {"rejoin", "reclone", "remove"}),
+COMPLETIONS = [("pgregent swi", {"switchover"}), ("pgregent node re", {"rejoin", "release", "reclone", "remove"}),
                ("pgregent --timeout 5s controller tr", {"transfer"}), ("pgregent resume main --acc", set()),
                ("pgregent failover main --acc", {"--accept-data-loss"}), ("pgregentd --boot", {"--bootstrap"}),
                ("pgregent hooks re", {"retry"})]
