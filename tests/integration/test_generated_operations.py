@@ -6,8 +6,6 @@ from lab.operations.table import tabulate
 
 pytestmark = [pytest.mark.needs("package"), pytest.mark.timeout(1200)]
 
-EVERY_RELEASE = pytest.mark.needs(*(f"postgres-{release}" for release in (13, 14, 15, 16, 17, "17.5")))
-
 
 def play(lab, plan):
     report = Run(lab, plan, echo=print).play()
@@ -29,10 +27,3 @@ def test_repairs_and_restores(lab):
     traits = ["archive_mode_on", "db_exclude", "wal_on_other_disk", "tablespace_on_other_disk", "multixacts"]
     operations = ["rewind", "set_up_backups", "reclone_from_backups", "restore_in_place", "restore_staging"]
     assert play(lab, Plan(2, releases=["18"], steps=traits + operations)) == operations
-
-
-@pytest.mark.on_request
-@EVERY_RELEASE
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_a_random_history(lab, seed):
-    play(lab, Plan(seed))

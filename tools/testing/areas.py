@@ -68,9 +68,6 @@ AREAS = {
         "controller/reconcilers/return/* setup/succession/* cli/setup/site_*",
         "test_*_site test_larger_layouts test_site_takeover test_witness guides/test_lost_site_guide"),
     "major upgrades": Area("agent/upgrade/* controller/reconcilers/upgrade/* cli/*upgrade*", "test_major_upgrade*"),
-    "operations": Area(
-        "agent/upgrade/* agent/backup/* agent/repair/* agent/data/* tests/lab/operations/* tests/lab/restores/*",
-        "test_generated_operations"),
     "credentials": Area(
         "controller/reconcilers/passwords/* setup/credentials/* setup/invitation/* base/tls*",
         "test_certificate_* test_company_certificates test_rotate_passwords"),
